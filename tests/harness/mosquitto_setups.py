@@ -55,6 +55,7 @@ class Setup:
             rng.choice([main, included]).append(line)
         if not self.per_listener and self.chance(0.3):
             included.append(self.flag("allow_anonymous", self.chance(0.5)))
+        self.exact &= sum(line.startswith("plugin ") for line in main + included) < 2  # Mosquitto mixes their files
         (folder / "d").mkdir()
         (folder / "d/more.conf").write_text("\n".join(included) + "\n")
         main.append(f"include_dir {folder}/d")
