@@ -52,9 +52,14 @@ TEST(Deployments, seeds_that_once_failed) {
       1214,  // the volume of an edge is rolled back
       1589,  // a receiver is wiped while its address is mistyped
       1734,  // a clone settles positions at another relay
+      1992,  // a relay has divided a block of pod lines, and the next relay is removed
       2120,  // a clone has other lines in a masked tail copy
       2215,  // a relay in front of a mesh is wiped
+      2310,  // a receiver is replaced that has a divided block
+      2493,  // a relay is rolled back that has a divided block
+      2560,  // as 2310, with files beside the server
       3171,  // a receiver without files is wiped
+      3858,  // a receiver is removed that has a divided block
       4398,  // events of a wiped relay arrive after the tally of its successor
   };
   std::map<std::string, uint64_t> totals;

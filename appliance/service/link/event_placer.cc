@@ -40,6 +40,11 @@ bool ends_whole(const event::Block& block, link::Range position, std::span<const
       fresh, [&](const link::Range& r) { return between_events(r.last) && (!block.table || between_events(r.first)); });
 }
 
+/// Returns true if the sender can address the parts of a block. A record of its spool has only one position.
+bool is_divisible(const event::Block& block, link::Range at) {
+  return block.id.last - block.id.first == at.last - at.first;
+}
+
 }  // namespace
 
 void PlacedEvents::end_here(link::Range at) {
@@ -91,7 +96,7 @@ void EventPlacer::place_new(link::Range position, const Result<event::Block>& bl
     }
     // Batches were cut elsewhere before a crash of the sender: take the lines that are new.
     if (!ends_whole(*block, position, fresh)) {
-      if (has_several_runs(*block) && block->id.last - block->id.first == position.last - position.first) {
+      if (has_several_runs(*block) && is_divisible(*block, position)) {
         // Only the events that have changed their boundaries are repeated.
         const uint64_t shift = position.first - block->id.first;
         for (event::Block& run : event::cut_into_runs(*block)) {
@@ -231,22 +236,29 @@ void EventPlacer::place_unseen(const event::Block& block, link::Range at, Placed
     return placed.wants_far && route.log && !block.gap ? follow(block, at, placed) : placed.end_here(at);
   }
   // Refused events are not marked: they may arrive with a shorter hop list on another path.
-  const auto keep = [&](const event::Block& part, bool last) {
-    if (store(part, at, placed, last)) options_.seen->mark(scope, part.kind, part.id, placed.marks, &part);
+  const auto keep = [&](const event::Block& part, link::Range range, bool last) {
+    if (store(part, range, placed, last)) options_.seen->mark(scope, part.kind, part.id, placed.marks, &part);
   };
-  if (all_new) return keep(block, true);
+  if (all_new) return keep(block, at, true);
   std::vector<event::Block> parts;
   if (!block.atomic()) parts = cut_at(block, unseen);
   if (parts.empty()) {
     const uint64_t before = placed.counted.events;
-    keep(block, true);
+    keep(block, at, true);
     if (placed.counted.events > before) recut(block, at, placed);
     return;
   }
   uint64_t taken = 0;
+  const bool divisible = is_divisible(block, at);
   for (const event::Block& part : parts) {
     taken += part.events;
-    keep(part, &part == &parts.back());
+    const bool last = &part == &parts.back();
+    if (last || !divisible) {
+      keep(part, at, last);
+      continue;
+    }
+    const uint64_t end = at.last - (block.id.last - part.id.last);
+    keep(part, {std::exchange(at.first, end), end}, true);
   }
   count_duplicates(block, block.events - taken, placed);
 }
@@ -306,15 +318,29 @@ bool EventPlacer::store(const event::Block& block, link::Range at, PlacedEvents&
       reject(placed, at, block.events, "too long for a record");
       return false;
     }
-    uint64_t sequence = 0;
+    // The spool keeps only awaited records for the case that the next node loses them. So a record without positions
+    // of its own is awaited by a stream that does not exist.
+    const auto await = [&](uint64_t sequence, bool has_positions, link::Range range) {
+      if (!placed.wants_far) return;
+      if (has_positions) return far_acks_.put(to.name, sequence, placed.key, range, placed.entries);
+      far_acks_.put(to.name, sequence, {.sender = options_.self}, {0, 1}, placed.entries);
+    };
     // A link cannot divide a record, which it must do for an older receiver and to balance by a key.
-    if (to.links && has_several_runs(passed))
-      for (const event::Block& run : event::cut_into_runs(passed))
-        sequence = to.log->append(Slice(event::encode(run)), run.events, run.accepted_at);
-    else
-      sequence = to.log->append(std::move(stored), block.gap ? 0 : block.events, block.accepted_at);
+    if (to.links && has_several_runs(passed)) {
+      const std::vector<event::Block> runs = event::cut_into_runs(passed);
+      const bool divisible = whole && is_divisible(block, at);
+      for (const event::Block& run : runs) {
+        const uint64_t sequence = to.log->append(Slice(event::encode(run)), run.events, run.accepted_at);
+        const uint64_t end = &run == &runs.back() ? at.last
+                             : divisible          ? at.last - (block.id.last - run.id.last)
+                                                  : at.first;
+        await(sequence, whole && end > at.first, {at.first, end});
+        at.first = end;
+      }
+    } else {
+      await(to.log->append(std::move(stored), block.gap ? 0 : block.events, block.accepted_at), whole, at);
+    }
     placed.need(to.log);
-    if (placed.wants_far && whole) far_acks_.put(to.name, sequence, placed.key, at, placed.entries);
   } else {
     PH_ASSERT(sink_, "a route without a log leads to files");
     if (auto fault = sink_->refuses(block.category); !fault.empty()) {
