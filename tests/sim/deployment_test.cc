@@ -47,6 +47,7 @@ TEST(Deployments, seeds_that_once_failed) {
       111,   // an edge resumes from a snapshot of its memory
       146,   // a clone runs beside its original
       260,   // a stream is renewed after its file has vanished
+      431,   // a restored relay gives one event its old position again
       640,   // pods vanish that the agent has no descriptor of
       482,   // a far acknowledgement in a mesh
       1214,  // the volume of an edge is rolled back

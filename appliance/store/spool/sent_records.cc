@@ -21,7 +21,8 @@ port::Content compare_record(SegmentLog& log, uint64_t end, uint32_t fingerprint
   const auto record = cursor->next();
   if (!record || !*record || (*record)->damaged || is_filler(**record)) return port::Content::unknown;
   const bool same = fingerprint_of((*record)->block.view(), (*record)->events_before) == fingerprint;
-  return same ? port::Content::same : port::Content::different;
+  // An equal record proves nothing about the earlier ones: a restored relay gets its events again, in another order.
+  return same ? port::Content::unknown : port::Content::different;
 }
 
 std::optional<port::Batch> read_records(SegmentLog& log, StreamId stream, uint64_t from, uint64_t until,
