@@ -46,6 +46,7 @@ TEST(Deployments, seeds_that_once_failed) {
   constexpr uint64_t kSeeds[] = {
       111,   // an edge resumes from a snapshot of its memory
       146,   // a clone runs beside its original
+      197,   // a receiver without files is rolled back while events flow
       260,   // a stream is renewed after its file has vanished
       431,   // a restored relay gives one event its old position again
       640,   // pods vanish that the agent has no descriptor of

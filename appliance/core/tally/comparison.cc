@@ -60,8 +60,11 @@ class Comparison {
         direct = direct || any.tally.hops.size() == 1;
       }
     // A receiver without files that has lost its counts may well have passed the events on before.
-    if (std::ranges::none_of(coverage.views, &View::files) && (delivered > accepted || direct))
-      forgotten_ = excess(delivered + (coverage.passed() ? ahead(*coverage.passed()).least : 0), accepted);
+    if (std::ranges::any_of(coverage.views, &View::files)) return;
+    const uint64_t unrecorded = excess(delivered + (coverage.passed() ? ahead(*coverage.passed()).least : 0), accepted);
+    if (delivered > accepted || direct) forgotten_ = unrecorded;
+    // While events flow, the count of a relay lags behind the arrivals, which hides as many forgotten events.
+    forgotten_most_ = std::ranges::any_of(coverage.steps, &Coverage::Step::gone) ? forgotten_ : unrecorded;
   }
 
   Row run() {
@@ -152,7 +155,7 @@ class Comparison {
 
   void use_lower_bound(const Watermark& passed, uint64_t ahead_least) {
     const uint64_t missing = excess(passed.sent + finding_.surplus + ahead_least,
-                                    stored_ + dropped_ + merged_ + forgotten_ + finding_.bounds_used);
+                                    stored_ + dropped_ + merged_ + forgotten_most_ + finding_.bounds_used);
     if (missing <= finding_.missing) finding_.suspected_ms = 0;
     if (missing <= finding_.missing || another_path_delivers() || awaits_confirmation()) return;
     finding_.suspected_ms = 0;
@@ -272,6 +275,7 @@ class Comparison {
   uint64_t dropped_ = 0;  // by relays
   uint64_t merged_ = 0;
   uint64_t forgotten_ = 0;
+  uint64_t forgotten_most_ = 0;
   Row row_;
 };
 
