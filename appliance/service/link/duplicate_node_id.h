@@ -27,7 +27,7 @@ class DuplicateNodeIdDetector {
   static constexpr Duration kRemembered = std::chrono::minutes(2);  // after the last alternation
 
   /// Records a new connection. Returns true if another node with this id is active, for the first time in kRemembered.
-  /// `now` is the time of its HELLO.
+  /// `now` is the time at which it was accepted.
   bool note(const NodeId& node, uint64_t incarnation, std::string who, Instant now) {
     if (nodes_.size() >= kNodesMax && !nodes_.contains(node)) forget_oldest();
     Heard& heard = nodes_[node];

@@ -426,7 +426,7 @@ class LinkServer::Session : public port::ConnectionHandler,
     if (resume.streams.size() > kResumeStreamsMax) return protocol_error("RESUME of too many streams at once");
     // A HELLO can arrive late from a process that has ended. Only one that has read the answer sends RESUME.
     if (!std::exchange(answered_, true) &&
-        server_.duplicates_.note(hello_.node, hello_.incarnation, hello_.name + " at " + peer(), since_))
+        server_.duplicates_.note(hello_.node, hello_.incarnation, hello_.name + " at " + peer(), accepted_))
       log_error("node_id_twice", {{"node_id", hello_.node.hex()},
                                   {"node", hello_.name},
                                   {"peer", peer()},
@@ -496,7 +496,8 @@ class LinkServer::Session : public port::ConnectionHandler,
   link::DeltaReader deltas_;
   uint64_t rules_revision_ = 0;  // of Peers, at the last check
   uint64_t target_ = 0;
-  Instant since_ = server_.loop_.now();  // when it was accepted; once ready, the time of its HELLO
+  const Instant accepted_ = server_.loop_.now();
+  Instant since_ = accepted_;  // when it was accepted; once ready, the time of its HELLO
   Instant last_input_;
   bool ready_ = false;
   bool answered_ = false;  // our HELLO, with a RESUME
