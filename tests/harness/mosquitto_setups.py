@@ -137,6 +137,15 @@ class Setup:
             self.exact &= kind != "subscribePattern" or (allow and topic[0] != "+")
             return {"acltype": kind, "topic": topic, "allow": allow, "priority": rng.randint(0, 2)}
 
+        def entries():
+            """Versions differ in whether a repeated entry can overrule a denial."""
+            made = [entry() for _ in range(rng.randint(1, 6))]
+            for place, one in enumerate(made):
+                repeats = any((old["acltype"], old["topic"]) == (one["acltype"], one["topic"]) for old in made[:place])
+                if repeats and one["allow"]:
+                    self.exact &= all(other["allow"] for other in made if other["acltype"] == one["acltype"])
+            return made
+
         def client(name):
             salt, digest = hash_parts(rng, PASSWORDS[name])
             return {"username": name, "salt": salt, "password": digest, "iterations": 101, "roles": some("rolename", roles),
@@ -147,6 +156,6 @@ class Setup:
             "clients": [client(name) for name in rng.sample(list(PASSWORDS), rng.randint(1, 3))],
             "groups": [{"groupname": name, "roles": some("rolename", roles), "clients": some("username", list(PASSWORDS))}
                        for name in ("g1", "g2")],
-            "roles": [{"rolename": name, "acls": [entry() for _ in range(rng.randint(1, 6))]} for name in roles],
+            "roles": [{"rolename": name, "acls": entries()} for name in roles],
             "defaultACLAccess": {key: self.chance(0.6) for key in ("publishClientSend", "publishClientReceive", "subscribe")},
             **({"anonymousGroup": "g1"} if self.chance(0.6) else {})})
