@@ -136,6 +136,7 @@ void EventPlacer::recut(const event::Block& block, link::Range at, PlacedEvents&
 void EventPlacer::reject(PlacedEvents& placed, link::Range at, uint64_t events, std::string reason) {
   reason.resize(std::min(reason.size(), kRefusedReasonMax));
   placed.counted.rejected += events;
+  placed.parts = 0;
   placed.end_here(at);
   std::vector<link::Reject>& all = placed.rejects;
   if (!all.empty() && all.back().last == at.first && all.back().reason == reason) {
@@ -319,11 +320,13 @@ bool EventPlacer::store(const event::Block& block, link::Range at, PlacedEvents&
       return false;
     }
     // The spool keeps only awaited records for the case that the next node loses them. So a record without positions
-    // of its own is awaited by a stream that does not exist.
+    // of its own is awaited, too.
     const auto await = [&](uint64_t sequence, bool has_positions, link::Range range) {
       if (!placed.wants_far) return;
-      if (has_positions) return far_acks_.put(to.name, sequence, placed.key, range, placed.entries);
-      far_acks_.put(to.name, sequence, {.sender = options_.self}, {0, 1}, placed.entries);
+      if (has_positions)
+        return far_acks_.put(to.name, sequence, placed.key, range, placed.entries, std::exchange(placed.parts, 0));
+      PendingFarAcks::put_part(to.name, sequence, placed.entries);
+      ++placed.parts;
     };
     // A link cannot divide a record, which it must do for an older receiver and to balance by a key.
     if (to.links && has_several_runs(passed)) {

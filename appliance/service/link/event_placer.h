@@ -68,6 +68,7 @@ struct PlacedEvents {
   std::vector<GapSeen> gaps;
   std::set<uint64_t> recut;  // positions of blocks that are counted
   SeenEvents::Marks marks;
+  uint64_t parts = 0;                         // records of the present block that have no positions of their own
   bool adopting = false;                      // the present block
   std::vector<link::Range> durable_end_here;  // placed in files, looped or refused: far with the commit
   /// The latest record of EventPlacer::follow().

@@ -16,31 +16,76 @@ std::string far_key(const std::string& route, uint64_t sequence) {
   return key;
 }
 
-bool decode_far(ByteView value, link::StreamKey& key, link::Range& range, bool* withheld = nullptr) {
+struct Entry {
+  static constexpr uint8_t kDamaged = 1, kPart = 2;
+
+  link::StreamKey key{};
+  link::Range range;
+  bool damaged = false;
+  bool is_part = false;
+  uint64_t parts = 0;
+};
+
+std::string encode_far(const Entry& entry) {
+  std::string value(entry.key.sender.bytes());
+  put_fixed(value, entry.key.target);
+  put_fixed(value, entry.key.stream.value);
+  put_varint(value, entry.range.first);
+  put_varint(value, entry.range.last - entry.range.first);
+  if (entry.damaged || entry.is_part || entry.parts > 0)
+    value += static_cast<char>((entry.damaged ? Entry::kDamaged : 0) | (entry.is_part ? Entry::kPart : 0));
+  if (entry.parts > 0) put_varint(value, entry.parts);
+  return value;
+}
+
+std::optional<Entry> decode_far(ByteView value) {
   Reader in(value);
-  auto sender = NodeId::from_bytes(in.take(16));
-  key.target = in.fixed<uint64_t>();
-  key.stream.value = in.fixed<uint64_t>();
-  range.first = in.varint();
-  range.last = range.first + in.varint();
-  if (!in.ok() || !sender) return false;
-  key.sender = *sender;
-  if (withheld) *withheld = !in.at_end();
-  return true;
+  Entry entry;
+  const auto sender = NodeId::from_bytes(in.take(16));
+  entry.key.target = in.fixed<uint64_t>();
+  entry.key.stream.value = in.fixed<uint64_t>();
+  entry.range.first = in.varint();
+  entry.range.last = entry.range.first + in.varint();
+  const uint8_t flags = in.at_end() ? 0 : in.fixed<uint8_t>();
+  entry.damaged = (flags & Entry::kDamaged) != 0;
+  entry.is_part = (flags & Entry::kPart) != 0;
+  entry.parts = in.at_end() ? 0 : in.varint();
+  if (!in.ok() || !sender) return std::nullopt;
+  entry.key.sender = *sender;
+  return entry;
+}
+
+/// Visits the entries of `records`. If they end within a divided block, it also visits the last record of that block.
+template <typename Visit>
+Result<> scan_far(port::KeyedStore& store, const std::string& route, link::Range records, const Visit& visit) {
+  bool within_block = false;
+  const auto each = [&](ByteView key, ByteView value) {
+    const uint64_t sequence = load_key(key.data() + key.size() - 8);
+    const std::optional<Entry> entry = decode_far(value);
+    if (sequence < records.last) {
+      within_block = entry && entry->is_part;
+      visit(sequence, entry);
+      return true;
+    }
+    if (!within_block || !entry) return false;
+    if (sequence - entry->parts < records.last) visit(sequence, entry);
+    return entry->is_part;
+  };
+  return store.scan_from(std::string(PendingFarAcks::kPrefix) + route + "/", far_key(route, records.first), each);
 }
 
 }  // namespace
 
 void PendingFarAcks::put(const std::string& route, uint64_t sequence, const link::StreamKey& key, link::Range range,
-                         port::WriteBatch& entries) {
-  std::string value;
-  value.append(key.sender.bytes());
-  put_fixed(value, key.target);
-  put_fixed(value, key.stream.value);
-  put_varint(value, range.first);
-  put_varint(value, range.last - range.first);
-  entries.put(far_key(route, sequence), value);
+                         port::WriteBatch& entries, uint64_t parts) {
+  PH_ASSERT(parts <= sequence, "the parts are earlier records of the same log");
+  entries.put(far_key(route, sequence), encode_far({.key = key, .range = range, .parts = parts}));
   owe(route, sequence, key, range);
+}
+
+void PendingFarAcks::put_part(const std::string& route, uint64_t sequence, port::WriteBatch& entries) {
+  // To an older release, this is a position of a stream that does not exist.
+  entries.put(far_key(route, sequence), encode_far({.range = {0, 1}, .is_part = true}));
 }
 
 void PendingFarAcks::owe(const std::string& route, uint64_t sequence, const link::StreamKey& key, link::Range range) {
@@ -80,16 +125,9 @@ uint64_t PendingFarAcks::first_awaited(port::KeyedStore& store, const std::strin
 
 Result<> PendingFarAcks::withhold(port::KeyedStore& store, const std::string& route, link::Range records) {
   port::WriteBatch batch;
-  const std::string end = far_key(route, records.last);
-  auto outcome = store.scan_from(std::string(kPrefix) + route + "/", far_key(route, records.first),
-                                 [&](ByteView key, ByteView value) {
-                                   link::StreamKey stream;
-                                   link::Range range;
-                                   bool withheld = false;
-                                   if (key < end && decode_far(value, stream, range, &withheld) && !withheld)
-                                     batch.put(std::string(key), std::string(value) + '\1');
-                                   return key < end;
-                                 });
+  auto outcome = scan_far(store, route, records, [&](uint64_t sequence, std::optional<Entry> entry) {
+    if (entry && !std::exchange(entry->damaged, true)) batch.put(far_key(route, sequence), encode_far(*entry));
+  });
   // Ordered before the cursor that passes the records; if this is lost, they are read again.
   if (outcome && !batch.empty()) outcome = store.write(batch, false);
   if (!outcome) log_error("far_scan_failed", {{"error", outcome.error().to_string()}});
@@ -104,38 +142,36 @@ uint64_t PendingFarAcks::losses(const std::string& route) {
 }
 
 void PendingFarAcks::load(ByteView entry, ByteView value, std::map<link::StreamKey, uint64_t>& lowest) {
-  link::StreamKey key;
-  link::Range range;
   entry.remove_prefix(kPrefix.size());
-  if (entry.size() < 9 || !decode_far(value, key, range)) return;
-  owe(std::string(entry.substr(0, entry.size() - 9)), load_key(entry.data() + entry.size() - 8), key, range);
-  uint64_t& position = lowest.try_emplace(key, range.first).first->second;
-  position = std::min(position, range.first);
+  const std::optional<Entry> stored = decode_far(value);
+  if (entry.size() < 9 || !stored || stored->is_part) return;
+  owe(std::string(entry.substr(0, entry.size() - 9)), load_key(entry.data() + entry.size() - 8), stored->key,
+      stored->range);
+  uint64_t& position = lowest.try_emplace(stored->key, stored->range.first).first->second;
+  position = std::min(position, stored->range.first);
 }
 
 std::optional<PendingFarAcks::Reached> PendingFarAcks::reached(const std::string& route, link::Range records) {
   Reached out;
   bool lost = false;
   std::vector<std::pair<link::StreamKey, link::Range>> ended;
-  const std::string end = far_key(route, records.last);
+  // The store cannot tell which parts still wait, because the caller writes the removals later.
+  link::RangeSet& complete = reached_[route];
+  complete.add(records.first, records.last);
   // Not from the beginning: the store would walk over all that was removed since it was compacted.
-  const std::string begin = far_key(route, std::max(sent_[route], records.first));
-  auto scanned = store_.scan_from(std::string(kPrefix) + route + "/", begin, [&](ByteView key, ByteView value) {
-    if (key >= end) return false;
-    link::StreamKey stream;
-    link::Range range;
-    bool withheld = false;
-    const bool valid = decode_far(value, stream, range, &withheld);
-    if (withheld) {
-      lost = true;
-    } else if (valid) {
-      link::Ack& ack = out.acks[stream];
-      ack.stream = stream.stream;
-      ack.far.push_back({range.first, range.last});
+  const link::Range unsent{std::max(sent_[route], records.first), records.last};
+  auto scanned = scan_far(store_, route, unsent, [&](uint64_t sequence, const std::optional<Entry>& entry) {
+    if (entry && !entry->is_part) {
+      if (entry->parts > 0 && !complete.contains(sequence - entry->parts, sequence + 1)) return;
+      lost |= entry->damaged;
+      if (!entry->damaged) {
+        link::Ack& ack = out.acks[entry->key];
+        ack.stream = entry->key.stream;
+        ack.far.push_back({entry->range.first, entry->range.last});
+      }
+      ended.emplace_back(entry->key, entry->range);
     }
-    if (valid) ended.emplace_back(stream, range);
-    out.removals.remove(std::string(key));
-    return true;
+    out.removals.remove(far_key(route, sequence));
   });
   if (!scanned) {
     log_error("far_scan_failed", {{"error", scanned.error().to_string()}});

@@ -3,7 +3,8 @@
 // by the intake, on the event plane's loop.
 //
 // Store, r/far/<route>/<u64 sequence of the record, big-endian>: 16 sender, u64 target, u64 stream, varint first,
-// varint length; then one byte if the record is damaged, which older releases ignore.
+// varint length. Older releases ignore what may follow: one byte of flags (1: damaged, 2: put_part()), and a varint
+// with the number of parts before this record.
 // u/lost/<route>: varint losses().
 #pragma once
 
@@ -28,9 +29,11 @@ class PendingFarAcks {
 
   explicit PendingFarAcks(port::KeyedStore& store) : store_(store) {}
 
-  /// The sender of `range` waits for the record `sequence` of the route's log.
+  /// The sender of `range` waits for the record `sequence` of the route's log, and for the `parts` before it.
   void put(const std::string& route, uint64_t sequence, const link::StreamKey& key, link::Range range,
-           port::WriteBatch& entries);
+           port::WriteBatch& entries, uint64_t parts = 0);
+  /// Awaits a record of a divided block that has no positions of its own. The block's last record has them.
+  static void put_part(const std::string& route, uint64_t sequence, port::WriteBatch& entries);
   /// Takes back put() after a failed commit.
   void abandon(const link::StreamKey& key, link::Range range);
   /// Reads a stored entry, and lowers the position of its stream in `lowest` to the one that waits.
@@ -70,7 +73,8 @@ class PendingFarAcks {
   std::map<link::StreamKey, link::RangeSet> owed_;
   std::map<link::StreamKey, Overflow> overflows_;
   port::KeyedStore& store_;
-  std::map<std::string, uint64_t> sent_;  // by route: all senders are informed below this sequence
+  std::map<std::string, uint64_t> sent_;           // by route: all senders are informed below this sequence
+  std::map<std::string, link::RangeSet> reached_;  // by route; has as many ranges as its log has reported ahead
   std::map<std::string, link::RangeSet> failed_;
   std::map<std::string, uint64_t> losses_;
 };

@@ -1,6 +1,10 @@
 // The records with which a link recovers from a lost or restored disk.
 #include <gtest/gtest.h>
 
+#include <algorithm>
+#include <array>
+#include <vector>
+
 #include "codec/event/block.h"
 #include "core/link/packed.h"
 #include "service/link/pending_far_acks.h"
@@ -25,6 +29,59 @@ TEST(PendingFarAcks, owes_each_waiting_position_in_bounded_memory_and_none_after
   EXPECT_EQ(PendingFarAcks::first_awaited(store, "r", 0), 11U);
   acks.reached("r", {0, 1001});
   EXPECT_TRUE(acks.owed(key).empty());
+}
+
+namespace {
+
+/// Records 5 to 7 are one block with position 40. Record 8 is the next block.
+struct DividedBlock {
+  DividedBlock() {
+    port::WriteBatch entries;
+    PendingFarAcks::put_part("r", 5, entries);
+    PendingFarAcks::put_part("r", 6, entries);
+    acks.put("r", 7, key, {40, 41}, entries, 2);
+    acks.put("r", 8, key, {41, 42}, entries);
+    store.write(entries, true).value();
+  }
+
+  /// Returns the positions that the sender may delete.
+  std::vector<uint64_t> reach(link::Range records, bool committed = true) {
+    auto reached = acks.reached("r", records).value();
+    if (committed) store.write(reached.removals, true).value();
+    std::vector<uint64_t> out;
+    for (const auto& span : reached.acks[key].far) out.push_back(span.first);
+    return out;
+  }
+
+  test::MemoryStore store;
+  PendingFarAcks acks{store};
+  link::StreamKey key{.sender = Random(1).node_id()};
+};
+
+}  // namespace
+
+TEST(PendingFarAcks, a_divided_block_is_acknowledged_after_all_its_records_in_any_order) {
+  for (const bool committed : {true, false}) {
+    std::array<uint64_t, 3> order{5, 6, 7};
+    for (bool more = true; more; more = std::ranges::next_permutation(order).found) {
+      DividedBlock block;
+      EXPECT_TRUE(block.reach({order[0], order[0] + 1}, committed).empty());
+      EXPECT_TRUE(block.reach({order[1], order[1] + 1}, committed).empty());
+      EXPECT_EQ(block.reach({order[2], order[2] + 1}, committed), std::vector<uint64_t>{40});
+      EXPECT_EQ(PendingFarAcks::first_awaited(block.store, "r", 0), committed ? 8U : 5U);
+    }
+  }
+}
+
+TEST(PendingFarAcks, a_divided_block_with_any_damaged_record_is_sent_again) {
+  for (const uint64_t damaged : {5U, 6U, 7U}) {
+    DividedBlock block;
+    PendingFarAcks::withhold(block.store, "r", {damaged, damaged + 1}).value();
+    EXPECT_TRUE(block.reach({0, 7}).empty());
+    EXPECT_EQ(block.reach({0, 9}), std::vector<uint64_t>{41});
+    EXPECT_EQ(block.acks.losses("r"), 1U);
+    EXPECT_TRUE(block.acks.owed(block.key).empty());
+  }
 }
 
 TEST(RenewedIds, only_own_events_of_the_restored_run_change_and_stay_so) {
