@@ -49,7 +49,7 @@ std::vector<VerbGroup> verb_groups(const CLI::App& app) {
     }
     if (!group.verbs.empty()) out.push_back(std::move(group));
   }
-  if (!left.empty()) out.push_back({"Other verbs", std::move(left)});
+  if (!left.empty()) out.push_back({"Other commands", std::move(left)});
   return out;
 }
 

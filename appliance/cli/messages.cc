@@ -199,7 +199,7 @@ Result<> connect_to(LocalClient& client, const std::string& api_socket) {
   std::error_code missing;
   const std::filesystem::path real = std::filesystem::canonical(api_socket, missing);
   const std::string socket = settings::mqtt_socket(missing ? api_socket : real.string());
-  if (socket.empty()) return fail(kNoBroker, "the path of the API socket is too long for another socket beside it");
+  if (socket.empty()) return fail(kNoBroker, "the path of the API socket is too long for another socket in its folder");
   const auto connected = client.connect(socket);
   if (connected || connected.error().os_error == 0) return connected;
   if (connected.error().os_error == EACCES)

@@ -46,7 +46,7 @@ def test_the_page_of_metrics_has_those_of_the_releases_and_of_a_node(net):
 
 def test_each_verb_has_a_task_in_the_help(program):
     text = output(program, "--help")
-    assert "Other verbs" not in text and re.search(r"\nWatch a node:\n  status ", text)
+    assert "Other commands" not in text and re.search(r"\nWatch a node:\n  status ", text)
     assert {row["verb"].split()[0] for row in json.loads(output(program, "commands"))} <= set(re.findall(r"^  (\S+)", text, re.M))
 
 

@@ -269,7 +269,7 @@ def test_a_restored_manager_shows_that_it_lacks_the_plan_of_a_gateway(shops, net
     (net.folder / "backup").rename(manager.data)
     wait_alarm(manager.start(), "gateway_differs", "after a restore")
     refused = run(manager, "fleet", "rollback", "shops", "--key", shops.folder / "plan.key")
-    assert refused.returncode != 0 and "could remove newer masks" in refused.stderr
+    assert refused.returncode != 0 and "could remove newer redaction rules" in refused.stderr
     assert shops.rollout()["state"] == "running" and gateway.status()["site"] == "planned"
     shops.apply()
     shops.wait_phases("done")

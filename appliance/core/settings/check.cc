@@ -597,7 +597,8 @@ class Check {  // Large class: one function per table
       for (size_t m = 0; m < s_.routes[r].categories.size(); ++m) {
         const std::string& text = s_.routes[r].categories[m];
         const Mask mask{text, r, root_.row("route", r).item("categories", m)};
-        if (++count > kMasksMax) return out_.error(mask.place, "more than " + std::to_string(kMasksMax) + " masks");
+        if (++count > kMasksMax)
+          return out_.error(mask.place, "more than " + std::to_string(kMasksMax) + " category patterns");
         if (text.find('*') != text.npos) {
           groups[std::string_view(text).substr(0, mask_prefix(text))].push_back(mask);
           continue;
@@ -621,7 +622,7 @@ class Check {  // Large class: one function per table
            const std::string& category) {
     out_.error(
         second,
-        "mask ties with " + in_quotes(mask) + " of route " + in_quotes(s_.routes[first_route].name) + " at line " +
+        "pattern ties with " + in_quotes(mask) + " of route " + in_quotes(s_.routes[first_route].name) + " at line " +
             std::to_string(first.line) + ": category " + in_quotes(category) + " fits both as well",
         "make one of them longer before its *, or give both to route " + in_quotes(s_.routes[second_route].name));
   }
@@ -689,7 +690,7 @@ class Check {  // Large class: one function per table
       if (!at.excludes(other)) continue;
       const bool same = at == other;
       out_.error(place,
-                 std::string(same ? "a second listener at " : "this cannot listen beside ") +
+                 std::string(same ? "a second listener at " : "this cannot listen together with ") +
                      in_quotes(other.host + ":" + std::to_string(other.port)),
                  (same ? "the first is at line " : "which is at line ") + std::to_string(where.line) +
                      (same ? "" : ": one of them is for all addresses, with the port of the other"));

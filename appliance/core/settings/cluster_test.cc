@@ -38,7 +38,7 @@ TEST(ClusterSettings, errors_name_the_mistake) {
       {"peers = ['b@x', 'b@y']", "a second peer \"b\""},
       {"peers = ['b@x', 'c@x:4370']", "a second peer at \"x:4370\""},
       {"peers = ['b']\nbind = ':65000'", "set `messages_bind`"},
-      {"peers = ['b']\n[[listener]]\nbind = '127.0.0.1:5370'", "cannot listen beside"},
+      {"peers = ['b']\n[[listener]]\nbind = '127.0.0.1:5370'", "cannot listen together with"},
       {"peers = ['b']\n[broker]\nworkers = 64", "at most 63 workers"},
       {"seeds = ['a']\nrole = 'replicant'", "this node is a replicant"},
       {"dns = '10.0.0.1'", "neither HOST[:PORT] nor"},

@@ -327,13 +327,13 @@ TEST(Parse, addresses_that_exclude_each_other_are_told_of_all_at_once) {
   for (const auto& binds : bad)
     EXPECT_THAT(of(binds), ElementsAre(HasSubstr("f:4:8: error: "))) << binds[0] << " " << binds[1];
   EXPECT_THAT(of({"*:1", "127.0.0.1:1", "*:2", "127.0.0.1:2"}),
-              ElementsAre(HasSubstr("f:4:8: error: this cannot listen beside \":1\"; which is at line 2"),
-                          HasSubstr("f:8:8: error: this cannot listen beside \":2\"; which is at line 6")));
+              ElementsAre(HasSubstr("f:4:8: error: this cannot listen together with \":1\"; which is at line 2"),
+                          HasSubstr("f:8:8: error: this cannot listen together with \":2\"; which is at line 6")));
   EXPECT_THAT(
       complaints(
           "[[listener]]\nbind = \"127.0.0.1:1\"\n[receiver]\nlink = \"*:1\"\ninsecure_plain = true\n[[route]]\nname = "
           "\"r\"\nto = [\"files\"]\n"),
-      testing::Contains(HasSubstr("error: this cannot listen beside")));
+      testing::Contains(HasSubstr("error: this cannot listen together with")));
 }
 
 TEST(Parse, the_socket_of_the_api_is_no_folder) {
@@ -368,9 +368,9 @@ name = "b"
 categories = ["pay_*_eu", "x", "*_fra", "pa*"]
 to = ["files"]
 )");
-  EXPECT_THAT(got, ElementsAre(AllOf(HasSubstr("f:9:15: error: mask ties with \"pay_*\" of route \"a\" at line 5"),
+  EXPECT_THAT(got, ElementsAre(AllOf(HasSubstr("f:9:15: error: pattern ties with \"pay_*\" of route \"a\" at line 5"),
                                      HasSubstr("\"pay__eu\"")),
-                               HasSubstr("f:9:27: error: mask ties with \"x\"")));
+                               HasSubstr("f:9:27: error: pattern ties with \"x\"")));
 }
 
 TEST(Parse, targets_must_exist) {

@@ -226,7 +226,7 @@ std::string to_text(const Explanation& e) {
   if (!e.refused.empty()) return out + "  no route: " + printable(e.refused) + "\n";
   for (size_t i = 0; i < e.routes.size(); ++i) {
     const RouteWhy& why = e.routes[i];
-    const char* what = e.kind == SampleKind::topic ? "filter" : "mask";
+    const char* what = e.kind == SampleKind::topic ? "filter" : "pattern";
     out +=
         fmt::format("  route {}, by {}\n", why.route->name,
                     why.mask.empty() ? "being the default route" : fmt::format("its {} {}", what, printable(why.mask)));

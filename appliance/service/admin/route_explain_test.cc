@@ -41,7 +41,7 @@ TEST(RouteExplain, the_mask_that_won_is_named) {
   EXPECT_EQ(wild.routes.at(0).mask, "pay_*");
   EXPECT_EQ(wild.routes[0].route->name, "pay");
   const std::string text = to_text(wild);
-  for (const char* part : {"route pay, by its mask pay_*", "fra files", "drop_oldest", "/data/spool/pay", "1024"})
+  for (const char* part : {"route pay, by its pattern pay_*", "fra files", "drop_oldest", "/data/spool/pay", "1024"})
     EXPECT_NE(text.find(part), std::string::npos) << part << "\n" << text;
   auto other = explain(s, SampleKind::category, "clicks", never);
   EXPECT_EQ(other.routes.at(0).route->name, "rest");

@@ -132,9 +132,10 @@ void send_good_plans(const http::ExchangePtr& exchange, const table::TableStore&
   const auto rollout = requested_rollout(exchange, tables);
   if (!rollout) return;
   if (const std::string ahead = member_ahead(tables, exchange->parameter("group")); !ahead.empty())
-    return admin::refuse_request(exchange, ahead +
-                                               " has a plan that this manager lacks, as after a restore, so a rollback "
-                                               "could remove newer masks; sign and apply the template that you want");
+    return admin::refuse_request(exchange,
+                                 ahead +
+                                     " has a plan that this manager lacks, as after a restore, so a rollback "
+                                     "could remove newer redaction rules; sign and apply the template that you want");
   const GroupBundle good = last_good_plans(tables, exchange->parameter("group"), *rollout);
   if (good.plans.empty())
     return exchange->respond(404,
