@@ -142,7 +142,7 @@ def test_a_hash_of_messages_by_topic_level_through_a_spool(net):
     wait_ready(relay)
     for n in range(30):
         writers.append(edge.source_dir / "clicks/1.log", b"".join(b"id=%d n=%d\n" % (key, n) for key in range(20)))
-    net.wait_drained()
+    net.wait_drained(written={"clicks": 600})
     homes = [readers.lines(far.events_dir, "clicks") for far in fars]
     assert sum(map(len, homes)) == 600
     for key in range(20):

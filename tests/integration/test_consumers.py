@@ -64,7 +64,7 @@ def test_a_command_for_each_batch_misses_nothing_while_it_fails_and_the_node_is_
         node.kill()
         node.start()
     written = producer.finish()
-    net.wait_drained()
+    net.wait_drained(written=written)
     wait_until(consume, 60)
     readers.check_once([b"".join(lines for _, lines in results).splitlines()], written)
     assert unconfirmed(node, "job") == b""

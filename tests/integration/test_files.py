@@ -127,14 +127,15 @@ def test_f5_equal_beginnings_and_empty_files(net):
         (edge.source_dir / f"empty-{n}/1.log").touch()
         writers.append(edge.source_dir / f"clicks/{n}.log", same + b"\ntail %d\n" % n)
     (edge.source_dir / "clicks/9.log").touch()
-    net.wait_drained()
+    written = {"first": 3 * (same.count(b"\n") + 2)}
+    net.wait_drained(written=written)
     assert sorted(line for line in received(far) if line.startswith(b"tail")) == [b"tail 0", b"tail 1", b"tail 2"]
     assert len(received(far)) == 3 * (same.count(b"\n") + 2)
     edge.restart()
     for n in range(3):
         writers.append(edge.source_dir / f"empty-{n}/1.log", b"first %d\n" % n)
     writers.append(edge.source_dir / "clicks/9.log", same + b"\n")
-    net.wait_drained()
+    net.wait_drained(written={**written, "empty": 3, "later": same.count(b"\n") + 1})
     wait_until(lambda: [received(far, f"empty-{n}") for n in range(3)] == [[b"first %d" % n] for n in range(3)], 5)
     assert len(received(far)) == 3 * (same.count(b"\n") + 2) + same.count(b"\n") + 1
     net.stop()

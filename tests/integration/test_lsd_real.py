@@ -48,7 +48,7 @@ def test_our_agent_to_a_real_server(net, rng, daemon, compress):
     producers = [produced(edge.source_dir / f"cat{n}", rng) for n in range(3)]
     for n, one in enumerate(producers):
         written[n] = one.finish()
-    net.wait_drained(60)
+    net.wait_drained(60, {n: sum(of.values()) for n, of in written.items()})
     for n in range(3):
         check(readers.lines(server.target, f"cat{n}"), written[n])
     row = edge.route("all")
@@ -103,7 +103,7 @@ def test_a_real_server_dies_and_comes_back(net, rng, daemon):
         time.sleep(0.3)
         server.start()
     written = producer.finish()
-    net.wait_drained(60)
+    net.wait_drained(60, written)
     got = readers.lines(server.target, "clicks")
     assert len(set(got)) == sum(written.values()), "nothing is lost"
     assert len(got) - len(set(got)) <= edge.route("all")["maybe_duplicate"]

@@ -190,7 +190,7 @@ def test_restarts_repeat_nothing_and_a_kill_only_what_was_in_flight(net, rng, se
         time.sleep(0.4)
         edge.restart()
     written = producer.finish()
-    net.wait_drained(60)
+    net.wait_drained(60, written)
     got = received(server)
     assert len(set(got)) == sum(written.values()), "nothing is lost"
     if patience(1) < 3:  # an orderly end waits a second for answers, which the server of a busy machine may not give
@@ -204,8 +204,8 @@ def test_restarts_repeat_nothing_and_a_kill_only_what_was_in_flight(net, rng, se
         time.sleep(0.4)
         edge.kill()
         edge.start()
-    written = producer.finish()
-    net.wait_drained(60)
+    earlier, written = sum(written.values()), producer.finish()
+    net.wait_drained(60, {**written, "clicks": earlier})
     got = received(server, "kills")
     assert len(set(got)) == sum(written.values()), "nothing is lost"
     twice = len(got) - len(set(got))
@@ -228,7 +228,7 @@ def test_our_two_ends_and_kills_of_each(net, rng):
         time.sleep(0.2)
         victim.start()
     written = producer.finish()
-    net.wait_drained(60)
+    net.wait_drained(60, written)
     got = readers.lines(far.events_dir, "clicks")
     assert len(set(got)) == sum(written.values())
     assert len(got) - len(set(got)) <= edge.route("all")["maybe_duplicate"]

@@ -88,6 +88,7 @@ def test_kills_give_a_durable_session_everything_once(net, rng):
         node.kill()
         p.drop()
         node.start()
+    wait_until(lambda: node.route("lines")["in"] >= len(lines), 60)
     node.wait_idle(60)
     node.balanced()
     assert node.status()["mqtt"]["dropped_queue_full"] == 0
