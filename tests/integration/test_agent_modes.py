@@ -7,7 +7,7 @@ import time
 import pytest
 from harness import readers, writers
 from harness.node import MIB
-from harness.waiting import check_deadline, holds_for, wait_until
+from harness.waiting import check_deadline, holds_for, patience, wait_until
 
 
 def edge_and_far(net, **agent):
@@ -155,5 +155,8 @@ def test_idle_categories_cost_nothing(net, full):
     share = (ticks() - before) / os.sysconf("SC_CLK_TCK") / (time.monotonic() - begun)
     print(f"{count} idle categories: {share:.2%} of a core, {resident() / MIB:.1f} MiB")
     assert share < 0.03, f"{share:.2%} of a core"  # 1 % is asked for on a quiet machine; see tests/bench
+    if full:  # after a minute the agent deletes the files and their cursors, so it is not idle yet
+        wait_until(lambda: not any(edge.source_dir.glob("c*/*")), 60, step=1)
+        time.sleep(patience(45))
     assert resident() < 32 * MIB
     net.stop()
