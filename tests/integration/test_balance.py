@@ -103,7 +103,7 @@ def test_a_hash_keeps_each_keys_lines_together_and_in_order_over_a_loss(net, rng
     wait_ready(edge)
     source = edge.source_dir / "clicks/1.log"
     append_keys(source, keys, 0, 50)
-    net.wait_drained()
+    net.wait_drained(written=dict.fromkeys(keys, 50))
     homes = [keys_at(far) for far in fars]
     for key in keys:
         assert [home[key] for home in homes if key in home] == [list(range(50))], key
@@ -112,6 +112,7 @@ def test_a_hash_keeps_each_keys_lines_together_and_in_order_over_a_loss(net, rng
     moved = set(homes[lost])
     fars[lost].kill()
     append_keys(source, keys, 50, 50)
+    wait_until(lambda: edge.route("all")["in"] >= 100 * len(keys), 30, edge.status)
     wait_until(edge.idle, 30)
     for n, far in enumerate(fars):
         if n == lost:
@@ -125,7 +126,7 @@ def test_a_hash_keeps_each_keys_lines_together_and_in_order_over_a_loss(net, rng
     fars[lost].start()
     wait_until(lambda: edge.status()["upstreams"][0]["receivers"][lost]["state"] == "ready", 10)
     append_keys(source, keys, 100, 50)
-    net.wait_drained()
+    net.wait_drained(written=dict.fromkeys(keys, 150))
     back = keys_at(fars[lost])
     assert set(back) == moved
     for key in moved:

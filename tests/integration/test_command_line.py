@@ -81,7 +81,7 @@ def test_status_as_a_check(net):
     listed = json.loads(edge.command("upstream", "list", "--json", *config).stdout)["data"]
     assert [(row["upstream"], row["address"]) for row in listed] == [("next", far.link)]
     far.start()
-    net.wait_drained()
+    net.wait_drained(written={"clicks": 1})
     assert readers.lines(far.events_dir, "clicks") == [b"one"]
     net.stop()
 
