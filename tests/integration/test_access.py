@@ -67,6 +67,7 @@ def test_rules_decide_over_topics(gateway, subscribe, tmp_path):
     assert pub(node, "dev/dev/z", "dev:p", message="5")[0] == 0
     boss.wait("dev/dev/z 5")
     assert " 4" not in boss.text()
+    wait_until(lambda: mqtt(node, "publish_denied") >= 3, SECONDS, node.status)  # QoS 0 has no answer
     assert mqtt(node, "publish_denied") == 3
     # Filters: wider than allowed, or with a denied part in them.
     for wanted in ("#", "+/dev/a", "plant/#", "plant/secret/x", "$SYS/#", "$share/g/plant/secret/x", "dev"):

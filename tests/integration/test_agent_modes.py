@@ -103,6 +103,7 @@ def test_patterns_and_events_of_several_lines(net):
     assert {path.name for path in far.events_dir.iterdir()} == {"app", "other"}
     wait_until(lambda: sorted(p.name for p in edge.source_dir.iterdir() if p.is_file()) == ["app.txt", "noise.log"], 30,
                lambda: str([str(p) for p in edge.source_dir.rglob("*")]) + str(edge.status()["kept_files"]))
+    edge.wait_idle()  # a file is rotated before its lines are acknowledged
     row = edge.route("all")
     assert (row["in"], row["delivered"]) == (6, 6)
     net.stop()

@@ -43,6 +43,7 @@ def test_no_file_is_moved_through_a_link_in_the_place_of_the_hidden_directory(ne
     os.chown(script, PRODUCER, PRODUCER)
     net.start()
     wait_until(lambda: edge.route("all")["delivered"] == 1, 20, lambda: str(edge.route("all")))
+    wait_until(lambda: refused(edge, edge.source_dir / ".posthouse") or not script.exists(), 20, edge.status)
     holds_for(lambda: not list(jobs.iterdir()), 4, lambda: str(list(jobs.iterdir())))
     assert script.exists() and refused(edge, edge.source_dir / ".posthouse")
     net.stop()

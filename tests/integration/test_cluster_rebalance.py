@@ -160,6 +160,7 @@ def test_a_rebalance_ends_on_all_nodes_if_one_fails(make_cluster, full, failed):
 def test_an_imbalance_is_an_alarm_and_can_start_a_rebalance(make_cluster):
     a, b, c = make_cluster(cluster={"imbalance_after": "1s", "imbalance_connections_min": 10}).start()
     clients = [connect(b, f"online-{n}", durable=False) for n in range(12)]
+    eventually(lambda: wait_alarms(b, "imbalanced")["imbalanced"], lambda text: "has 12 connections" in text)
     assert "has 12 connections, and the mean is 4" in wait_alarms(b, "imbalanced")["imbalanced"]
     assert all(client.ping() == [] for client in clients) and status(b)["status"] == "disabled"
     apply(b, "cluster", rebalance="auto")
