@@ -59,7 +59,7 @@ def leave_short_session(cluster, node, **how):
     client = connect(node, "subscriber", props={"session_expiry": 300}, **how)
     client.subscribe("t", 1)
     client.drop()
-    cluster.wait_agreed()
+    cluster.wait_agreed(routes=2)  # with that of the caller's watcher
     publisher = connect(node, "publisher", durable=False)
     for number in range(20):
         publisher.publish("t", str(number), 1, props={"message_expiry": 300})
@@ -109,6 +109,7 @@ def test_a_retained_message_reaches_a_node_whose_clock_is_twenty_minutes_behind(
     start_with_clock(b, "-10m")
     cluster.start()
     connect(a, "publisher").publish("state", "on", 1, retain=True)
+    wait_status(lambda: b.status()["mqtt"]["retained"] == 1, b.status)
     assert retained(b, "state") == b"on"
 
 
