@@ -300,7 +300,9 @@ def test_commands_come_from_any_node_of_a_cluster_and_survive_the_loss_of_one(ne
     wait_until(lambda: all(node.status()["receiver"]["connections"] for node in cluster), 60)
     device, sent = shops.client(gateway, "shops/#"), []
     for node in cluster:
+        cluster.wait_agreed(routes=1)  # only the subscription of the gateway
         application = shops.client(node, "shops/+/state")
+        cluster.wait_agreed(routes=2)  # the SUBACK of a memory session does not wait for a slow node
         device.publish("shops/shop-1/state", b"no echo", 1)
         expect(application, b"no echo")
         application.publish(DOOR, node.name, 1)
