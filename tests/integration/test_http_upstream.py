@@ -161,6 +161,7 @@ def test_a_stack_trace_in_a_json_log_costs_only_its_lines(net, clickhouse):
     good = [b'{"n": %d}\n' % n for n in range(200)]
     writers.append(edge.source_dir / "app/a.log", b"".join(good[:100] + [b"  at Main.run(Main.java:1)\n"] * 100 + good[100:]))
     wait_until(lambda: edge.route("all")["dead_lettered"] == 100, 60, lambda: edge.route("all"))
+    wait_until(lambda: edge.route("all")["delivered"] == 200, 60, lambda: edge.route("all"))
     assert sorted(map(int, clickhouse.query("SELECT n FROM logs").split())) == list(range(200))
 
     def alarms():

@@ -105,6 +105,7 @@ def test_bad_records_become_masked_dead_letters_once(net):
         node.command("dead-letter", "retry", "--all", "-c", str(node.config_path))
         return len(readers.lines(node.events_dir, "of_a")) > 2
     wait_until(retried, 60, step=1)
+    wait_until(lambda: len(readers.lines_so_far(node.events_dir, "of_a")) >= 4, 60, "both letters")
     assert readers.lines(node.events_dir, "of_a") == [b"1", b"2", b'{"cut": "password=***', long.replace(b"hunter2", b"***")]
     check_audit(node)
 

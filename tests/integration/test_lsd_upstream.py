@@ -41,7 +41,7 @@ def test_lines_arrive_in_order_over_several_connections(net, rng, servers):
     for one in producers:
         one.start()
     written = [one.finish() for one in producers]
-    net.wait_drained(60)
+    net.wait_drained(60, {n: sum(of.values()) for n, of in enumerate(written)})
     wait_until(lambda: server.count() == 32000, 30, lambda: str(server.count()))
     for n, lines in enumerate(written):
         readers.check_once([received(server, f"cat{n}")], lines)
