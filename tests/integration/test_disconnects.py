@@ -185,6 +185,7 @@ def test_a_login_goes_with_its_client(net, hanging, end):
         for of in clients:
             end(of)
         wait_until(lambda: hanging.open == 0, 20, "nobody is asked about them any more")
+        wait_until(lambda: mqtt(node, "connections") == 0, WAIT, "their connections are removed")
         assert mqtt(node, "abandoned") == 4 * (turn + 1) and mqtt(node, "connections") == 0
     assert mqtt(node, "connects_shed") == 0
     hanging.answer = "allow"
@@ -346,6 +347,7 @@ def test_what_comes_later_comes_by_the_rules_of_that_time(net, killed):
     node.start()
     watch = Watcher(port, "x/#")
     wait_until(lambda: mqtt(node, "subscribe_denied") == 1, WAIT, "the offline session may not have it")
+    wait_until(lambda: mqtt(node, "subscriptions") <= subscribed, WAIT, "the denied subscription is removed")
     assert mqtt(node, "subscriptions") == subscribed - 1 + 1
     wait_until(lambda: watch.has(b"x/will/good") and watch.has(b"x/later/good"), WAIT)
     wait_until(lambda: mqtt(node, "publish_denied") == 2, WAIT)

@@ -58,6 +58,7 @@ def test_an_empty_category_makes_room_and_its_consumer_misses_nothing(net, limit
     empty("second")
     send("first", "three")
     assert unconfirmed()[1:] == ["1", "three"] and wait_lines(far, "kept", 1) == ["stays"]
+    wait_until(lambda: far.status()["files"]["expired_categories"] >= 2, 30, far.log)
     assert far.status()["files"]["expired_categories"] == 2
     audited(far)
     wait_until(lambda: 'origin="edge",state="taken"} 4\n' in get(far, "/metrics"), 60, lambda: get(far, "/api/v5/audit/path"))
