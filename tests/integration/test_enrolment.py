@@ -143,6 +143,8 @@ def test_a_stolen_gateway_loses_its_link_to_a_relay(shops):
     wait_alarm(stolen, NO_CERTIFICATE, "revoked")
     assert "upstream_disconnected" not in honest.log().partition("upstream_connected")[2]
 
+    revoked = relay.data / "fleet/revoked"  # a version byte and the keys; a revocation applies before it is stored
+    wait_until(lambda: revoked.exists() and revoked.stat().st_size > 1, 60, relay.log)
     manager.stop()
     relay.kill()
     shops.write(stolen)

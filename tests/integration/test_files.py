@@ -330,6 +330,7 @@ def test_chunks_rotate_by_size_and_age_and_a_plain_log_grows(net):
     assert len(names) >= 3 and [int(re.search(r"_(\d+)$", name)[1]) for name in names] == list(range(1, len(names) + 1))
     readers.check_once([received(far)], {"s": 200})
     readers.check_current(far.events_dir, "clicks")
+    wait_until((far.events_dir / "plain").exists, 5)  # the copy from the journal follows the commit
     wait_until(lambda: (far.events_dir / "plain").read_bytes() == b"".join(writers.line("s", n) for n in range(200)), 5)
     net.stop()
 

@@ -101,6 +101,7 @@ def test_s6_received_files_on_a_disk_that_another_process_fills(net, small_disk)
     check_deadline(freed, 5)
     net.wait_drained(written={"s": 1000, "t": 6000})
     readers.check_once([readers.lines(far.events_dir, "clicks")], {"s": 1000, "t": 2000})
+    wait_until((far.events_dir / "plain").exists, 5)  # the copy from the journal follows the commit
     wait_until(lambda: (far.events_dir / "plain").read_bytes().count(b"\n") == 2000, 5)
     assert far.starts == 1
     net.stop()

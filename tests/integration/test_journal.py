@@ -53,7 +53,7 @@ def test_each_entry_arrives_once_although_the_reader_is_killed(net, journald):
 
     def arrived():
         chunks = sorted(path for path in far.events_dir.rglob("journal-*") if path.is_file())
-        lines = [line for path in chunks for line in path.read_text().splitlines()]
+        lines = [line for path in chunks for line in path.read_bytes().split(b"\n")[:-1]]  # only whole lines
         return [entry["MESSAGE"] for entry in map(json.loads, lines) if entry.get("SYSLOG_IDENTIFIER") == "test"]
 
     expected = []
