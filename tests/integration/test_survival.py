@@ -20,6 +20,11 @@ def expect(node, written, category="clicks"):
     readers.check_once([readers.lines(node.events_dir, category)], written)
 
 
+def wait_acknowledged(sender, target, count):
+    """Lines are in the open chunk before their commit, so a crash can still remove them."""
+    wait_until(lambda: sender.route("all", target)["delivered"] == count, 30, sender.status)
+
+
 def crash(node):
     node.kill()
     node.start()
@@ -102,6 +107,7 @@ def test_one_datacenter_has_every_event_after_the_loss_of_the_other(net):
     net.start()
     write(fra)
     expect(sin, {"fra": 100})
+    wait_acknowledged(fra, "other", 100)
     sin.kill()
     write(edge)
     expect(fra, {"fra": 100, "edge": 100})
@@ -117,6 +123,7 @@ def test_the_events_of_an_absent_datacenter_also_wait_in_the_other(net):
     write(edge)
     write(fra.start())
     expect(fra, {"fra": 100, "edge": 100})
+    wait_acknowledged(relay, "fra", 100)
     destroy(relay)
     crash(fra)
     expect(sin.start(), {"fra": 100, "edge": 100})
