@@ -288,7 +288,7 @@ def test_sigterm_under_load_and_with_a_dead_upstream(net, rng):
     far.stop()
     net.start()
     written = producer.finish()
-    net.wait_drained(written=written)
+    net.wait_drained(written={**written, "clicks": 20_000})
     readers.check_once([readers.lines(far.events_dir, "load")], written)
     net.stop()
 

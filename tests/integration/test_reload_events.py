@@ -42,7 +42,7 @@ def test_events_flow_through_reloads(net, full):
     written = producer.finish()
     for node in changes:
         reload(node, node.tables)
-    net.wait_drained(120, written)
+    net.wait_drained(120, {**written, "mqtt": len(sent)})
     print(f"{total} lines, {len(sent)} messages, {reloads} reloads")
     readers.check_once([readers.lines(far.events_dir, "clicks")], written)
     readers.check_once([readers.lines(far.events_dir, "messages")], {"mqtt": len(sent)})

@@ -41,6 +41,7 @@ def test_each_protocol_goes_through_a_proxy(net, program, tmp_path):
         wait_until(lambda: all(cause in one["receivers"][0]["last_error"] for one in edge.status()["upstreams"]), 20, cause)
         assert "horse" not in edge.log() + edge.command("config", "show", "-c", str(edge.config_path)).stdout
         reload(edge, {**edge.tables, "upstream": [{"name": name, **keys} for name, keys in upstreams("p%40ss").items()]})
+        wait_until(lambda: edge.total("delivered") == 3, 30, edge.status)
         edge.wait_idle()
         assert edge.total("maybe_duplicate") == 0
         assert wait_until(subscriber.payloads) == [b"one"]
