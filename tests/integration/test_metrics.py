@@ -117,6 +117,7 @@ def test_rules_and_dashboard_use_existing_metrics(busy, over_tcp, make_cluster):
 
 def test_prometheus_scrapes_the_node_and_evaluates_the_rules(busy, over_tcp, net, tmp_path):
     node, _ = busy
+    wait_until(lambda: node.route("all")["delivered"] == 2, 20)
     config = tmp_path / "prometheus.json"  # YAML includes JSON
     config.write_text(json.dumps({
         "global": {"scrape_interval": "1s", "evaluation_interval": "1s"},

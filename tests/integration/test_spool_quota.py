@@ -88,6 +88,8 @@ def test_drop_newest_keeps_what_came_first(net):
     assert received[:kept // 2] == list(range(kept // 2)), "the oldest were kept"
     row = relay.route("all")
     assert len(received) + row["dropped"] == count == row["delivered"] + row["dropped"]
+    # The last gap marker follows the last queued event.
+    wait_until(lambda: far.status()["receiver"]["gap_events"] >= row["dropped"], 20, far.status)
     assert far.status()["receiver"]["gap_events"] == row["dropped"]
     net.stop()
 
