@@ -89,9 +89,16 @@ def test_who_only_listens_is_answered_while_the_disk_hangs(node, disk):
     sender.sendall(wire.connect(4, "p"))
     assert read(sender, 4) == wire.connack()
     sender.settimeout(0.5)
-    with pytest.raises(TimeoutError):  # it is not read from any more
-        for i in range(3000):
-            sender.sendall(wire.publish(4, f"kept/{i}", bytes(50_000), retain=True))
+    packets, unsent = (wire.publish(4, f"kept/{i}", bytes(50_000), retain=True) for i in range(3000)), b""
+
+    def held_back():
+        """A timeout alone is not enough: a node that gets no CPU does not read either."""
+        nonlocal unsent
+        with pytest.raises(TimeoutError):
+            while unsent := unsent or next(packets, b""):
+                unsent = unsent[sender.send(unsent):]
+        return node.status()["mqtt"]["limit_journal"]
+    wait_until(held_back, 30, node.status)
     assert node.status()["mqtt"]["limit_journal"] == 1
     for _ in range(5):
         assert alive(listener)
