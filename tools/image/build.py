@@ -68,6 +68,8 @@ def mkosi(arguments, environment):
     tools = roots.tools()
     modules = roots.CACHE / "mkosi"
     modules.mkdir(exist_ok=True)
+    if not (modules / "mkosi").exists():  # the link of a checkout that has moved leads nowhere
+        (modules / "mkosi").unlink(missing_ok=True)
     with contextlib.suppress(FileExistsError):
         (modules / "mkosi").symlink_to(tools / "usr/lib/python3/dist-packages/mkosi")
     subprocess.run([sys.executable, "-m", "mkosi", f"--tools-tree={tools}", *arguments], cwd=roots.TREE / "images", check=True,
