@@ -34,6 +34,12 @@ def pytest_collection_modifyitems(items):
             item.add_marker(pytest.mark.skip(reason=reason))
 
 
+def pytest_runtest_logreport(report):
+    """Prints a failure at once, because the summary can be hours away."""
+    if report.failed:
+        print(f"\n{report.longreprtext}", flush=True)
+
+
 @pytest.fixture(scope="module")
 def new_machine(tmp_path_factory):
     """Makes machines over their own copies of the image. Options are those of machine.Machine; `files` go to the FAT
