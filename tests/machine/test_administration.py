@@ -125,6 +125,9 @@ class Shop:
     def received(self):
         return [line.decode() for line in readers.lines_so_far(self.datacenter.events_dir, "sales")]
 
+    def cloud_has(self, payload):
+        return payload in readers.lines_so_far(self.cloud.events_dir, "power")
+
     def check_sales(self):
         if not self.datacenter.running():
             self.datacenter.start(LIMIT)
@@ -265,12 +268,14 @@ def test_one_start_with_a_clock_in_the_future_does_not_last(shop):
     shop.power_on()
     wait_for_alarm()
     shop.wait(lambda: "clock_unsynchronized" in shop.machine.serial(), "the alarm on the console")
-    shop.sell()
-    assert len(shop.received()) == len(shop.sold) - 200, "the certificates seem expired"
+    assert shop.publish("power/1", ["future"]) == ""
+    shop.check_sales()  # the link uses the manager's time
+    assert not shop.cloud_has(b"future"), "its certificate seems expired"
     shop.power_off()
     shop.machine.arguments = arguments
     shop.power_on()
     shop.check_sales()
+    shop.wait(lambda: shop.cloud_has(b"future"), "the message for the cloud")
 
 
 def test_an_administrator_corrects_the_clock(shop):
