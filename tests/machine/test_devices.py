@@ -112,7 +112,7 @@ def test_copies_of_the_image_on_two_disks(new_machine, folder):
 def test_volumes_configure_the_first_start(machine, key, other_key):
     report = machine.run("cat /var/lib/posthouse-system/provisioning.txt")
     for expected in ("posthouse.toml from volume cidata (/dev/sd", "authorized_keys from volume POSTHOUSE (/dev/sd",
-                     "user-data from volume cidata (/dev/sr0)"):
+                     "SSH keys in user-data from volume cidata (/dev/sr0)"):
         assert f"imported {expected}" in report, report
     assert "error" not in report, report
     keys = machine.run("cat /run/posthouse-system/authorized_keys")
