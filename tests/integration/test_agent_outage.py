@@ -1,6 +1,7 @@
 """Tailed files that are rotated, compressed and deleted while a target is down (docs/agent.md)."""
 import gzip
 import os
+import re
 import shutil
 import subprocess
 
@@ -51,6 +52,16 @@ class Site:
     def wait_copied(self):
         wait_until(lambda: self.lines[-1][:7].encode() in self.copied())
 
+    def kill_after_commit(self):
+        """A copy counts once the store has the record of its file, which is committed after the first frame is written."""
+        def committed():
+            journal = b"".join(path.read_bytes() for path in (self.node.data / "store.journal").iterdir())
+            stored = {found.hex() for found in re.findall(rb"(?s)a/g/(.{8})", journal)}
+            copies = sorted((self.node.data / "tail-copies").iterdir(), key=lambda path: path.stat().st_mtime)
+            return {path.name[:16] for path in copies[-500:]} <= stored  # the journal has only the latest commits
+        wait_until(committed)
+        self.node.kill()
+
     def check_arrived(self):
         if not self.far.running():
             self.far.start()
@@ -91,7 +102,7 @@ def test_lines_of_a_deleted_rotation_reach_the_corrected_upstream(net, site, how
         upstream["name"], site.route["to"] = "other", ["other"]
     if how == "kill":
         site.wait_copied()
-        site.node.kill()
+        site.kill_after_commit()
     elif how == "restart":
         site.node.stop()
     else:
@@ -117,7 +128,7 @@ def test_the_rotation_of_the_kubelet_loses_nothing(site, full):
     for pod in site.logs.iterdir():
         shutil.rmtree(pod)
     site.wait_stat("descriptors", 0)
-    site.node.kill()
+    site.kill_after_commit()
     site.start()
     site.check_arrived()
 
@@ -172,7 +183,7 @@ def test_copies_are_masked_and_get_later_masks_after_a_crash(site):
     assert b"hunter2" not in site.copied()
     site.log.unlink()
     site.wait_stat("descriptors", 0)
-    site.node.kill()
+    site.kill_after_commit()
     site.route["filter"].append({"mask": "token77"})
     site.lines = [line.replace("hunter2 token77", "*** ***") for line in site.lines]
     site.start()
