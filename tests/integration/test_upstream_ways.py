@@ -6,6 +6,7 @@ import shutil
 import time
 
 from harness import mqtt, readers, writers
+from harness.appending import wait_total
 from harness.connect_proxy import ConnectProxy
 from harness.http_hook import Hook
 from harness.net import QUICK_AGENT
@@ -41,7 +42,7 @@ def test_each_protocol_goes_through_a_proxy(net, program, tmp_path):
         wait_until(lambda: all(cause in one["receivers"][0]["last_error"] for one in edge.status()["upstreams"]), 20, cause)
         assert "horse" not in edge.log() + edge.command("config", "show", "-c", str(edge.config_path)).stdout
         reload(edge, {**edge.tables, "upstream": [{"name": name, **keys} for name, keys in upstreams("p%40ss").items()]})
-        wait_until(lambda: edge.total("delivered") == 3, 30, edge.status)
+        wait_total(edge, "delivered", 3)
         edge.wait_idle()
         assert edge.total("maybe_duplicate") == 0
         assert wait_until(subscriber.payloads) == [b"one"]
