@@ -27,16 +27,19 @@ def binary():
     return path if path.exists() else None
 
 
-def bytes_below(folder):
-    """Size of all files in the folder. A node may delete some of them meanwhile."""
-    total = 0
+def files_below(folder):
+    """Yields the path and lstat() of each regular file below the folder. A node may delete some of them meanwhile."""
     for path in folder.rglob("*"):
         try:
             state = path.lstat()
         except FileNotFoundError:
             continue
-        total += state.st_size if stat.S_ISREG(state.st_mode) else 0
-    return total
+        if stat.S_ISREG(state.st_mode):
+            yield path, state
+
+
+def bytes_below(folder):
+    return sum(state.st_size for _, state in files_below(folder))
 
 
 class UnixConnection(http.client.HTTPConnection):

@@ -6,6 +6,7 @@ import shutil
 
 from harness import link, readers, writers
 from harness.net import QUICK_AGENT
+from harness.node import files_below
 from harness.waiting import holds_for, wait_until
 import plyvel
 import pytest
@@ -29,8 +30,8 @@ def text(source, first, count):
 
 
 def has_inode(folder, inode):
-    """Whether any file below the folder, hidden ones too, is that inode."""
-    return any(os.lstat(os.path.join(at, name)).st_ino == inode for at, _, names in os.walk(folder) for name in names)
+    """Whether any file below the folder, hidden ones too, is that inode. One listing can miss a file that the agent renames."""
+    return any(state.st_ino == inode for _ in range(2) for _, state in files_below(folder))
 
 
 def test_f1_a_new_file_with_the_old_ones_inode(net):

@@ -10,7 +10,7 @@ from harness import lsd
 from harness.appending import append, audited, text_of, wait_lines, wait_total
 from harness.http_hook import Hook
 from harness.net import QUICK_AGENT
-from harness.node import UnixConnection
+from harness.node import UnixConnection, files_below
 from harness.senders import connect, input_node, post, reload
 from harness.waiting import wait_until
 
@@ -39,7 +39,7 @@ def test_lines_of_files_are_filtered_and_counted_through_crashes(net, rng):
     wait_total(edge, "in", len(lines))
     assert sorted(wait_lines(far, "app", len(kept))) == sorted(kept)
     assert f"filters have dropped {len(lines) - len(kept)} events" in audited(edge)
-    wait_until(lambda: not [path for path in edge.source_dir.rglob("*") if path.is_file() and path.stat().st_size])
+    wait_until(lambda: not any(state.st_size for _, state in files_below(edge.source_dir)))
     assert far.status()["gaps"] == relay.status()["gaps"] == []
 
 

@@ -5,11 +5,12 @@ import signal
 
 import pytest
 from harness import mqtt, readers, writers
+from harness.node import files_below
 from harness.waiting import wait_until
 
 
 def segments(node):
-    return sorted(path for path in (node.data / "spool").rglob("*") if path.is_file() and path.stat().st_size > 4096)
+    return sorted(path for path, state in files_below(node.data / "spool") if state.st_size > 4096)
 
 
 def filled(net, count=3000):
