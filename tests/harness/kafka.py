@@ -12,7 +12,7 @@ from harness.waiting import patience
 
 PRODUCE, METADATA, SASL_HANDSHAKE, API_VERSIONS, SASL_AUTHENTICATE = 0, 3, 17, 18, 36
 # Error codes of the protocol. TRANSPORT makes the mock close the connection.
-CORRUPT_MESSAGE, TOPIC_DENIED, INVALID_TIMESTAMP, POLICY_VIOLATION = 2, 29, 32, 44
+CORRUPT_MESSAGE, INVALID_TIMESTAMP, POLICY_VIOLATION = 2, 32, 44
 TRANSPORT, UNKNOWN_TOPIC, NOT_LEADER, TIMED_OUT, TOO_LARGE, NOT_ENOUGH_REPLICAS, AUTHENTICATION_FAILED = -195, 3, 6, 7, 10, 19, 58
 
 
@@ -45,8 +45,9 @@ class Cluster:
             self.call("broker_set_up" if up else "broker_set_down", broker)
 
     def records(self, topic):
+        """A topic that no producer has used yet is empty. The mock of Debian 13 creates it only on request."""
         done = subprocess.run(["kcat", "-C", "-J", "-e", "-q", "-b", self.addresses[0], "-t", topic, "-X",
-                               "fetch.wait.max.ms=10"],
+                               "fetch.wait.max.ms=10", "-X", "allow.auto.create.topics=true"],
                               stdout=subprocess.PIPE, check=True, timeout=patience(60))
         return [json.loads(line) for line in done.stdout.splitlines()]
 

@@ -70,10 +70,8 @@ class Lsd(Scripted):
 
 
 class Kafka:
-    """With TOPIC_DENIED the mock still lists the partitions, so the producer gets no report at all, as without a leader."""
-
-    def __init__(self, _, error=kafka.UNKNOWN_TOPIC):
-        self.cluster, self.error = kafka.Cluster(), error
+    def __init__(self, _):
+        self.cluster = kafka.Cluster()
         self.cluster.set_up(False)
         self.keys = self.cluster.upstream(compress="zstd")["kafka"]
         self.end, self.lines = self.cluster.end, self.cluster.values
@@ -82,10 +80,26 @@ class Kafka:
         self.cluster.set_up(True)
 
     def deny(self, category):
-        self.cluster.call("topic_set_error", category, self.error)
+        self.cluster.call("topic_set_error", category, kafka.UNKNOWN_TOPIC)
 
     def allow(self, category):
         self.cluster.call("topic_set_error", category, 0)
+
+
+class SilentKafka(Kafka):
+    """A denied topic has no leaders, so the producer gets no report at all."""
+    PARTITIONS = 4
+
+    def set_leader(self, topic, broker):
+        for partition in range(self.PARTITIONS):
+            assert self.cluster.call("partition_set_leader", topic, partition, broker) == 0
+
+    def deny(self, category):
+        self.cluster.call("topic_create", category, self.PARTITIONS, 1)
+        self.set_leader(category, -1)
+
+    def allow(self, category):
+        self.set_leader(category, 1)
 
 
 class S3(s3.Bucket):
@@ -177,7 +191,7 @@ SERVERS = {"http": Http, "elasticsearch": lambda net: Http(net, "elasticsearch")
            "lsd": Lsd, "kafka": Kafka, "mqtt": Mosquitto, "syslog": Rsyslog, "s3": S3}
 DENYING = {name: make for name, make in SERVERS.items() if name != "syslog"}
 DENYING["closing_mqtt"] = lambda net: Mosquitto(net, 0, qos=2)  # with QoS 1, each lost connection may repeat messages
-DENYING["silent_kafka"] = lambda net: Kafka(net, kafka.TOPIC_DENIED)
+DENYING["silent_kafka"] = SilentKafka
 
 
 def wait_arrived(server, category, lines, node):
