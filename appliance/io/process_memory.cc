@@ -7,8 +7,10 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <atomic>
 #include <charconv>
 #include <cstdlib>
+#include <memory>
 #include <span>
 
 #include "io/control_group.h"
@@ -16,16 +18,46 @@
 namespace ph::io {
 namespace {
 
-/// The first segment of the program and of each library has the symbols and relocations, which only the start reads.
-/// They would count against the broker's limit for ever. The pages are clean, so a later access maps them again.
-int release_loader_tables(dl_phdr_info* object, size_t, void*) {
+using Segment = ElfW(Phdr);
+
+void* address_of(const dl_phdr_info& object, const Segment& segment) {
+  // NOLINTNEXTLINE(performance-no-int-to-ptr): the loader gives addresses as numbers
+  return reinterpret_cast<void*>(object.dlpi_addr + segment.p_vaddr);
+}
+
+/// Unmaps the whole pages of a segment that nobody has written. A later access maps them again.
+void release_pages(const dl_phdr_info& object, const Segment& segment) {
   const auto page = static_cast<size_t>(::sysconf(_SC_PAGESIZE));
-  for (const auto& segment : std::span(object->dlpi_phdr, object->dlpi_phnum)) {
-    if (segment.p_type != PT_LOAD || segment.p_offset != 0 || segment.p_flags != PF_R) continue;
-    // NOLINTNEXTLINE(performance-no-int-to-ptr): the loader gives addresses as numbers
-    ::madvise(reinterpret_cast<void*>(object->dlpi_addr + segment.p_vaddr), segment.p_filesz / page * page,
-              MADV_DONTNEED);
+  void* begin = address_of(object, segment);
+  size_t bytes = segment.p_filesz;
+  if (std::align(page, page, begin, bytes)) ::madvise(begin, bytes / page * page, MADV_DONTNEED);
+}
+
+/// Returns true if the loader has written to the read-only segments.
+bool has_text_relocations(const dl_phdr_info& object) {
+  for (const Segment& segment : std::span(object.dlpi_phdr, object.dlpi_phnum)) {
+    if (segment.p_type != PT_DYNAMIC) continue;
+    for (const auto* entry = static_cast<ElfW(Dyn)*>(address_of(object, segment)); entry->d_tag != DT_NULL; ++entry)
+      if (entry->d_tag == DT_TEXTREL || (entry->d_tag == DT_FLAGS && (entry->d_un.d_val & DF_TEXTREL) != 0))
+        return true;
   }
+  return false;
+}
+
+/// The first segment of the program and of each library has the symbols and relocations, which only the start reads.
+/// They would count against the broker's limit for ever.
+int release_loader_tables(dl_phdr_info* object, size_t, void*) {
+  for (const Segment& segment : std::span(object->dlpi_phdr, object->dlpi_phnum))
+    if (segment.p_type == PT_LOAD && segment.p_offset == 0 && segment.p_flags == PF_R) release_pages(*object, segment);
+  return 0;
+}
+
+/// Many libraries run only their constructors: on Debian 13, librdkafka brings curl, GnuTLS and Kerberos to each node.
+/// The program itself has no name here, and keeps its code with the breakpoints of a debugger.
+int release_library_code(dl_phdr_info* object, size_t, void*) {
+  if (*object->dlpi_name == '\0' || has_text_relocations(*object)) return 0;
+  for (const Segment& segment : std::span(object->dlpi_phdr, object->dlpi_phnum))
+    if (segment.p_type == PT_LOAD && (segment.p_flags & PF_W) == 0) release_pages(*object, segment);
   return 0;
 }
 
@@ -57,6 +89,9 @@ void prepare_heap() {
 void release_memory() {
   ::malloc_trim(0);
   ::dl_iterate_phdr(release_loader_tables, nullptr);
+  // The code that is in use returns at once, so a repeat would only cost page faults.
+  static std::atomic_flag code_released;
+  if (!code_released.test_and_set()) ::dl_iterate_phdr(release_library_code, nullptr);
 }
 
 }  // namespace ph::io

@@ -12,7 +12,7 @@ namespace ph::io {
 uint64_t memory_size();
 /// Returns the resident memory of this process; 0: unknown. Only the first call needs a free descriptor.
 uint64_t resident_bytes();
-/// Returns free pages of the heap to the system.
+/// Returns free pages of the heap, and those that only the start has used, to the system.
 void release_memory();
 /// Makes 32 MiB of the calling thread's heap writable, without making them resident. Otherwise glibc calls mprotect()
 /// for each further page, which is 7 % of the time of a new connection.
