@@ -11,6 +11,7 @@ SAMPLES = ROOT / "tests/support/hypervisors"
 IMAGE_FILES = ROOT / "firmware/system/usr/lib/systemd/network"
 
 # The cards eth0 and other lead to far0 and far1. On far1, the same networkd is a DHCP server, so the firewall is removed.
+# The kernel refuses a local address as a gateway, so routes use one above the server's pool.
 CARDS = """
 mkdir -p /run/systemd/netif/links /run/systemd/netif/leases /run/systemd/netif/lldp
 chown -R systemd-network:systemd-network /run/systemd/netif
@@ -20,8 +21,12 @@ ip link add other address 52:54:00:00:00:02 type veth peer name far1
 ip link set far0 up
 printf '[Match]\\nName=far0\\n[Link]\\nUnmanaged=yes\\n' >/run/systemd/network/00-far0.network
 printf '[Match]\\nName=far1\\n[Network]\\nAddress=203.0.113.1/24\\nDHCPServer=yes\\nIPv6AcceptRA=no
-[DHCPServer]\\nEmitRouter=no\\nEmitDNS=no\\nEmitNTP=no\\nEmitTimezone=no
+[DHCPServer]\\nPoolSize=100\\nEmitRouter=no\\nEmitDNS=no\\nEmitNTP=no\\nEmitTimezone=no
 SendOption=26:uint16:1380\\n' >/run/systemd/network/00-far1.network
+# Newer versions start the server only after this unit has offered a place for its leases. Older ones lack the setting.
+if [ -e /usr/lib/systemd/system/systemd-networkd-persistent-storage.service ]; then
+  echo PersistLeases=no >>/run/systemd/network/00-far1.network
+fi
 """
 # A read-only /sys makes networkd configure devices without udev, as in a container.
 WITHOUT_UDEV = "mount -t sysfs -o ro sysfs /sys\n"
@@ -116,14 +121,14 @@ name = "other"
 metric = 77
 [[system.interface.route]]
 to = "10.20.0.0/16"
-via = "203.0.113.1"
+via = "203.0.113.254"
 metric = 9
 """
     output = appliance(f"printf '%s' '{NODE}{tables}' >/etc/posthouse/posthouse.toml; posthouse system apply\n"
                        + networkd(f"{ROUTES} && {LEASE} && ip route | grep -q 10.20"))
     for route, metric in (("default via 198.51.100.1 dev eth0", 50), ("default via 2001:db8:1::1 dev eth0", 50),
                           ("198.18.0.0/15 dev eth0", 50), ("203.0.113.0/24 dev other", 77),
-                          ("10.20.0.0/16 via 203.0.113.1 dev other", 9)):
+                          ("10.20.0.0/16 via 203.0.113.254 dev other", 9)):
         assert line_of(output, route, f"metric {metric} "), output
     assert_accepted(output)
 
@@ -133,7 +138,7 @@ def test_networkd_accepts_the_files_of_a_bond_and_a_vlan(appliance, tmp_path):  
                "      min-links: 1\n      up-delay: 1s\n      down-delay: 400\n      fail-over-mac-policy: none")
     network = (SAMPLES / "bonded/network-config").read_text().replace("active-backup", options)
     output = appliance(credentials(tmp_path, network=network) + "cat /run/systemd/network/*.netdev\n" + networkd(LEASE))
-    assert "first 0" in output and "LACPTransmitRate=fast" in output and "Enumeration completed" in output, output
+    assert "first 0" in output and "LACPTransmitRate=fast" in output and "far1: Configuring with" in output, output
     # networkd begins each complaint about a line with the path of its file.
     assert not [line for line in output.splitlines() if line.startswith("/run/systemd/network/30-")], output
 
