@@ -12,6 +12,7 @@
 #include <cstdlib>
 #include <memory>
 #include <span>
+#include <string_view>
 
 #include "io/control_group.h"
 
@@ -53,9 +54,10 @@ int release_loader_tables(dl_phdr_info* object, size_t, void*) {
 }
 
 /// Many libraries run only their constructors: on Debian 13, librdkafka brings curl, GnuTLS and Kerberos to each node.
-/// The program itself has no name here, and keeps its code with the breakpoints of a debugger.
+/// Two objects have no path here, and stay: the program, with the breakpoints of a debugger, and the vDSO, which an
+/// emulator may keep in anonymous memory.
 int release_library_code(dl_phdr_info* object, size_t, void*) {
-  if (*object->dlpi_name == '\0' || has_text_relocations(*object)) return 0;
+  if (!std::string_view(object->dlpi_name).contains('/') || has_text_relocations(*object)) return 0;
   for (const Segment& segment : std::span(object->dlpi_phdr, object->dlpi_phnum))
     if (segment.p_type == PT_LOAD && (segment.p_flags & PF_W) == 0) release_pages(*object, segment);
   return 0;
