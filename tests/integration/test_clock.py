@@ -7,7 +7,7 @@ import subprocess
 from harness import readers, writers
 from harness.client import Session
 from harness.clocks import clock, needs_faketime  # noqa: F401
-from harness.faketime import LIBRARY
+from harness.faketime import shifted_clock
 from harness.pki import Authority
 from harness.waiting import wait_until
 import pytest
@@ -88,7 +88,7 @@ def test_the_date_of_a_chunk_follows_the_time_zone(net, clock, timezone, date):
 def test_a_node_in_1970_verifies_its_peer(net, clock, program, tmp_path, role, case, refusal):
     """The node's certificate begins in 100 days, and the peer's in 200, unless the peer's has expired before."""
     def in_days(days):
-        return {"LD_PRELOAD": LIBRARY[0], "FAKETIME": f"+{days}d", "FAKETIME_DONT_FAKE_MONOTONIC": "1"}
+        return shifted_clock(f"+{days}d")
 
     def issue(by, name, day):
         subprocess.run([program, "pki", "issue", by.folder, name, "--ip", "127.0.0.1"], check=True,

@@ -1,11 +1,11 @@
 """A cluster after mistakes of its operator, and with clients that try to use up its resources."""
 import shutil
 
-import pytest
+from harness.clocks import needs_faketime
 from harness.cluster import wait_status
 from harness.cluster_sessions import leave_session, retained
 from harness.devices import UNAVAILABLE, connect, wire
-from harness.faketime import LIBRARY
+from harness.faketime import shifted_clock
 
 QUOTA_EXCEEDED = 0x97
 
@@ -59,12 +59,12 @@ def test_a_retained_message_of_a_run_without_the_cluster_replaces_an_older_delet
     assert retained(b, "r") == b"new"
 
 
-@pytest.mark.skipif(not LIBRARY, reason="libfaketime is not installed")
+@needs_faketime
 def test_retained_messages_converge_after_a_run_with_a_clock_in_the_future(make_cluster):
     a, b = cluster = make_cluster("ab").start()
     for node in cluster:
         node.stop()
-    a.launch(LD_PRELOAD=LIBRARY[0], FAKETIME="+100d", FAKETIME_DONT_FAKE_MONOTONIC="1").wait_ready(60)
+    a.launch(**shifted_clock("+100d")).wait_ready(60)
     connect(a, "publisher", False).publish("kept", "future", 1, retain=True).publish("replaced", "future", 1, retain=True)
     a.stop()
     cluster.start()

@@ -11,7 +11,7 @@ from harness import mqtt
 from harness.api import Api, add_key, check
 from harness.clocks import needs_faketime
 from harness.cluster_admin import HEALTH, PLAIN_API, apply, ask, eventually, wait_alarms
-from harness.faketime import LIBRARY
+from harness.faketime import shifted_clock
 from harness.waiting import patience
 
 
@@ -105,7 +105,7 @@ def test_a_full_spool_is_an_alarm_until_a_reload_raises_the_limit(make_cluster):
 @needs_faketime
 def test_both_nodes_report_a_wrong_clock(make_cluster):
     a, b = cluster = make_cluster("ab")
-    b.launch(LD_PRELOAD=LIBRARY[0], FAKETIME="+5m", FAKETIME_DONT_FAKE_MONOTONIC="1").wait_ready(60)
+    b.launch(**shifted_clock("+5m")).wait_ready(60)
     cluster.start()
     assert " s ahead of " in wait_alarms(a, "clock_offset")["clock_offset"]
     assert " s behind " in wait_alarms(b, "clock_offset")["clock_offset"]
