@@ -51,6 +51,18 @@ def net(program, tmp_path, rng):
     made.end()
 
 
+@pytest.fixture(scope="module")
+def private_network():
+    """Runs a module in its own network namespace. Chromium aborts its pending requests when an address of the host changes,
+    which each test with namespaces.Namespaces causes. Without root, those tests do not run."""
+    if not namespaces.available():
+        yield
+        return
+    with namespaces.entered(None):
+        namespaces.ip("link set lo up")
+        yield
+
+
 @pytest.fixture
 def shops(net):
     """The operator's directory of a fleet, without nodes."""

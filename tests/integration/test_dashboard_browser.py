@@ -22,7 +22,8 @@ from harness.path_audit import deliver, has_row, wipe
 from harness.senders import TO_FILES, input_node, post
 from harness.waiting import wait_until
 
-pytestmark = pytest.mark.skipif(not (installed() and binary()), reason="needs the program and `tools/dev install browser`")
+pytestmark = [pytest.mark.skipif(not (installed() and binary()), reason="needs the program and `tools/dev install browser`"),
+              pytest.mark.usefixtures("private_network")]
 
 HOSTILE = "\"><img src=x onerror=alert(1)></script>/../%2F?node=*&\u202egnp.exe"
 LOOKS = ["light", "dark", "phone"]

@@ -15,7 +15,8 @@ from harness.path_audit import deliver, wipe
 from harness.waiting import wait_until
 import pytest
 
-pytestmark = pytest.mark.skipif(not installed(), reason="needs `tools/dev install browser`")
+pytestmark = [pytest.mark.skipif(not installed(), reason="needs `tools/dev install browser`"),
+              pytest.mark.usefixtures("private_network")]
 
 LOOKS = ["light", "dark", "phone"]
 SITES = ["amsterdam", "berlin", "lisbon", "madrid", "oslo", "paris", "prague", "rome", "vienna"]
