@@ -32,12 +32,17 @@ def hash_parts(rng, password):
     return base64.b64encode(salt).decode(), base64.b64encode(hashlib.pbkdf2_hmac("sha512", password.encode(), salt, 101)).decode()
 
 
+def is_on(lines, option):
+    return any(line.startswith((f"{option} true", f"{option} 1")) for line in lines)
+
+
 class Setup:
     """`exact` is false if the configuration has an option that the converter may answer with less access."""
 
     def __init__(self, rng, folder, authorities, ports):
         self.rng, self.folder, self.authorities, self.ports = rng, folder, authorities, ports
         self.exact, self.files, self.has_psk, self.mounted = True, 0, False, set()
+        self.clients, self.by_identity = [], {}
         self.per_listener = self.chance(0.5)
         main = [self.flag("per_listener_settings", self.per_listener), "user root"]
         included = []
@@ -49,6 +54,8 @@ class Setup:
             lines = [f"port {port}", "bind_address 127.0.0.1"] if default else [f"listener {port} 127.0.0.1{self.comment()}"]
             lines += self.transport(default) + (self.access() if self.per_listener else [])
             self.mounted |= {port} if "mount_point m/" in lines else set()
+            if is_on(lines, "use_identity_as_username"):
+                self.by_identity[port] = self.clients, is_on(lines, "use_username_as_clientid")
             self.exact &= not (default and self.per_listener) or any(line.startswith("allow_anonymous") for line in lines)
             (included if number > 0 and self.chance(0.4) else main).extend(lines)
         for line in shared:  # a plugin and its option are one item
@@ -63,6 +70,14 @@ class Setup:
             main.append(self.flag("allow_anonymous", self.chance(0.5)))
         self.path = folder / "mosquitto.conf"
         self.path.write_text("\n".join(main) + "\n")
+
+    def bars(self, port, identity, client_id):
+        """Returns whether posthouse must refuse this certificate or key because of its user's `disabled` or `clientid`.
+        Mosquitto checks these only together with a password."""
+        clients, renamed = self.by_identity.get(port, ([], False))
+        client_id = identity if renamed else client_id
+        return self.exact and any(client.get("disabled") or client.get("clientid", client_id) != client_id
+                                  for client in clients if client["username"] == identity)
 
     def chance(self, share):
         return self.rng.random() < share
@@ -103,6 +118,7 @@ class Setup:
         return lines
 
     def access(self):
+        self.clients = []
         lines = [self.flag("allow_anonymous", self.chance(0.7))] * self.chance(0.8)
         lines += [self.flag("allow_zero_length_clientid", False)] * self.chance(0.15)
         lines.append(f"psk_file {self.file(f'{self.rng.choice(list(PASSWORDS))}:{PSK}')}")
@@ -152,8 +168,9 @@ class Setup:
                     **({"disabled": True} if self.chance(0.15) else {}),
                     **({"clientid": f"dev-{name}"} if self.chance(0.2) else {})}
         roles = ["r1", "r2", "r3"]
+        self.clients = [client(name) for name in rng.sample(list(PASSWORDS), rng.randint(1, 3))]
         return json.dumps({
-            "clients": [client(name) for name in rng.sample(list(PASSWORDS), rng.randint(1, 3))],
+            "clients": self.clients,
             "groups": [{"groupname": name, "roles": some("rolename", roles), "clients": some("username", list(PASSWORDS))}
                        for name in ("g1", "g2")],
             "roles": [{"rolename": name, "acls": entries()} for name in roles],

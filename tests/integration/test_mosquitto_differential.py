@@ -24,6 +24,7 @@ LOGINS = [(None, None), *PASSWORDS.items(), ("ann", "wrong"), ("ann", None), ("s
 SUBSCRIPTIONS = ["#", "a/#", "a/secret", "b/1", "+/1", "u/ann/#", "$SYS/#", "$x/#"]
 TOPICS = ["a/1", "a/secret", "b/1", "m/a/1", "u/ann/1", "u/bob/key", "c/dev-ann", "50%c/1", "50dev-ann/1", "eq a", "$x/1",
           "$SYS/x"]
+RESTRICTED_IDENTITIES = [250, 4237341833]  # seeds in which Setup.bars() applies to a pre-shared key, and to a certificate
 
 
 class Visit(Client):
@@ -140,9 +141,11 @@ def in_mosquitto(trial, rng):
     try:
         wait_until(lambda: " running" in log.read_text() or process.poll() is not None, 20, log.read_text)
         assert process.poll() is None, log.read_text()
-        accepted = trial.logins()
+        bars = trial.setup.bars  # a documented difference
+        accepted = {one for one in trial.logins() if not bars(one.port, one.transport.partition(" ")[2], one.client_id)}
+        by_key = {one for one in trial.psk_logins() if not bars(*one[1:3], "dev-psk")}
         rounds = [(company(rng, accepted), retain) for retain in (False, False, False, True)]
-        successes = accepted.union(trial.psk_logins(), *itertools.starmap(trial.traffic, rounds))
+        successes = accepted.union(by_key, *itertools.starmap(trial.traffic, rounds))
         if "version 2.0.11 " in log.read_text():  # it leaves the mount point in the topics that it sends
             successes = {(*one[:2], one[2][2:], *one[3:]) if one[0] == "received" and one[1].port in trial.setup.mounted else one
                          for one in successes}
@@ -185,6 +188,7 @@ def compare(net, folder, authorities, seed):
 def test_posthouse_permits_what_mosquitto_permits_and_never_more(net, tmp_path, rng, full, part):
     authorities = Authorities(net.program, tmp_path)
     seeds = [*range(part, 15, 3), *(rng.randrange(1 << 32) for _ in range(40 * full))]
+    seeds += RESTRICTED_IDENTITIES * (part == 1)
     assert sum(compare(net, tmp_path / f"seed-{seed}", authorities, seed) for seed in seeds) > 100
 
 
