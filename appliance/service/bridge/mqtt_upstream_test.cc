@@ -342,7 +342,9 @@ TEST_F(MqttUpstreamTest, denied_topics_wait_and_arrive_once_and_in_order_over_po
         start();
       }
       run(60s);
-      if (!granted) ASSERT_EQ(broker.delivered.size(), wanted["site1/t"].size()) << "seed " << seed;
+      if (!granted) {
+        ASSERT_EQ(broker.delivered.size(), wanted["site1/t"].size()) << "seed " << seed;
+      }
       EXPECT_EQ(upstream->status().receivers[0].pause_reason.contains("topic site1/c: not_authorized"), !granted);
     }
     for (const std::string& m : broker.delivered) got[m.substr(0, m.find(' '))].push_back(m.substr(m.find(' ') + 1));
