@@ -150,6 +150,7 @@ void add_events_verbs(CLI::App& app, int& code) {
     return out;
   };
   using Options = const EventsVerbOptions&;
+  // NOLINTNEXTLINE(clang-analyzer-cplusplus.NewDeleteLeaks): a closure of CLI11 owns a copy of each callback.
   add_read_options(*verb("read", "print the events of a category", [](Options x) { return read_events(x); }), *o);
   CLI::App* const confirm =
       verb("confirm", "advance the position of a consumer", [](Options x) { return confirm_events(x, x.position); });

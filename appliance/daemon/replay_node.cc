@@ -83,6 +83,7 @@ ReplayNode::~ReplayNode() {
 Result<> ReplayNode::on_loop(const std::function<void(Done)>& task) {
   const auto result = std::make_shared<std::promise<Result<>>>();
   std::future<Result<>> outcome = result->get_future();
+  // NOLINTNEXTLINE(clang-analyzer-cplusplus.NewDeleteLeaks): the closure owns its copy of `task`, and frees it.
   daemon_->loop().post([task, result] { task([result](const Result<>& got) { result->set_value(got); }); });
   return outcome.get();
 }

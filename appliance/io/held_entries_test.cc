@@ -1,6 +1,7 @@
 // A store of data level 0.3.0 against a model: held entries, and the chained, aligned and reused parts of its journal.
 #include <gtest/gtest.h>
 
+#include <algorithm>
 #include <map>
 #include <set>
 

@@ -15,6 +15,7 @@
 #include "host/revisions/revert_timer.h"
 #include "host/update/update_file.h"
 #include "io/api_socket.h"
+#include "io/clock.h"
 #include "io/cluster_keys_file.h"
 #include "io/config_file.h"
 #include "io/config_files.h"
