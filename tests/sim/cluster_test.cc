@@ -617,6 +617,40 @@ TEST_F(ClusterScenario, session_after_a_clean_start_gets_the_messages_that_were_
   EXPECT_EQ(received(subscriber), 10u);
 }
 
+TEST_F(ClusterScenario, session_after_a_clean_start_gets_the_messages_that_the_old_one_has_got_on_the_same_node) {
+  begin();
+  MqttClient &sender = add("sender", 0), &subscriber = add("subscriber", 1, "a");
+  sim_->inject(WayFault::cut, 0, 1, 15s);
+  sim_->inject(WayFault::cut, 1, 2, 30s);
+  sim_->inject(WayFault::cut, 0, 2, 1h);
+  subscriber.start_clean();
+  subscriber.leave(Ending::disconnected, 0s, "n2");
+  wait(12s);
+  publish(sender, 10, {"a"}, 10ms);
+  wait(30s);
+  subscriber.leave(Ending::disconnected, 0s, "n1");
+  wait(5s);
+  EXPECT_EQ(received(subscriber), 10u);
+}
+
+TEST_F(ClusterScenario, copies_for_two_ended_sessions_reach_the_next_one_once) {
+  begin();
+  MqttClient &sender = add("sender", 0), &subscriber = add("subscriber", 1, "a");
+  sim_->inject(WayFault::cut, 0, 1, 1h);
+  sim_->inject(WayFault::one_way_cut, 0, 2, 1h);
+  sim_->inject(WayFault::one_way_cut, 2, 0, 2700ms);
+  subscriber.start_clean();
+  subscriber.leave(Ending::disconnected, 0s, "n2");
+  wait(2500ms);
+  publish(sender, 5, {"a"}, 10ms);
+  wait(3s);
+  ASSERT_EQ(sim_->status(0).counters.kept_delivered, 5u) << "n0 has copies for the sessions on n1 and n2";
+  subscriber.leave(Ending::session_ended, 1s, "n1");
+  wait(5s);
+  sim_->heal();
+  EXPECT_EQ(received(subscriber), 5u);
+}
+
 TEST_F(ClusterScenario, node_without_room_to_keep_messages_refuses_them) {
   begin();
   MqttClient& sender = add("sender", 0, {}, false);

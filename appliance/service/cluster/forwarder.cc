@@ -28,6 +28,14 @@ bool has_other_shard(const std::deque<Peer>& peers, uint32_t node, uint64_t node
   return false;
 }
 
+/// A copy that an earlier session of the client id has got does not count for this one. It does for a shared group.
+peer::EventName name_in_session(const broker::Delivery& delivery, const SessionRow& session) {
+  peer::EventName name = delivery.event;
+  if (name.hash != 0 && delivery.to.group.empty())
+    name.hash = fnv1a(session.owner, name.hash ^ mix_bits(session.clean_stamp));
+  return name;
+}
+
 }  // namespace
 
 bool SeenEvents::repeats(const peer::EventName& event, ByteView key, ByteView group) {
@@ -135,7 +143,7 @@ void Forwarder::place(broker::Delivery delivery, const broker::PublishCompletion
     context_.counters.forwarded += to.hops++ > 0;
     to.spared |= !context_.peers[step.to.node].up();
     (in_memory ? remote_memory_ : remote_)[step.to.node].push_back(std::move(to));
-  } else if (seen_.repeats(delivery.event, to.key, to.group)) {
+  } else if (seen_.repeats(name_in_session(delivery, *step.to.row), to.key, to.group)) {
     ++context_.counters.duplicate_events;
   } else {
     if (store(delivery)) context_.note_delivery(step.to.row->worker);

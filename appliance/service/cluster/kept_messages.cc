@@ -22,6 +22,12 @@ bool may_drop(const Peer& peer, uint8_t qos, Instant now) {
   return peer.state == PeerState::down || (qos == 1 && (!peer.up() || peer.lease.held_until <= now));
 }
 
+/// Returns the name under which a shard sends copies of a kept message. The node of a session accepts only those of one
+/// `round` and shard, so the session gets none twice if a stale row or a failover has caused another round.
+peer::EventName name_of_round(const KeptRecord& record, ByteView shard, size_t round) {
+  return {record.name, fnv1a(shard) + round};
+}
+
 BatchWriter writer_of(broker::DurableSessions& durable) {
   return [&durable](const port::WriteBatch& batch, port::Task done) {
     for (const auto& [key, value] : batch.entries()) value ? durable.put(key, *value) : durable.erase(key);
@@ -63,12 +69,16 @@ std::optional<KeptRecord> KeptMessages::examine(Forwarder::Fanout& fanout, const
                  .publisher = publisher ? publisher->key : std::string(),
                  .name = fanout.common.event.hash != 0 ? fanout.common.event.hash : context_.loop.random().next(),
                  .deferred = deferred};
+  const Instant now = context_.loop.exact_now();
   for (const peer::Recipient& to : fanout.recipients) {
+    const Location at = place_of(to);
+    const Peer* const peer = at.row && at.node != kSelf ? &context_.peers[at.node] : nullptr;
     // A shared group may have gained a durable member, which needs the message if this copy does not arrive.
-    const Location at = to.durable ? Location{} : place_of(to);
-    if (at.row && at.node != kSelf && may_drop(context_.peers[at.node], message.qos, context_.loop.exact_now()))
-      continue;
+    if (peer && !to.durable && may_drop(*peer, message.qos, now)) continue;
     out.copies.push_back(copy_for(to));
+    // Without a lease, the session may have ended, and match() may replace this copy. A name costs the peer memory.
+    if (peer && peer->lease.held_until <= now && fanout.common.event.hash == 0)
+      fanout.common.event = name_of_round(out, context_.name(kSelf), 0);
   }
   return out;
 }
@@ -220,8 +230,7 @@ bool KeptMessages::match(uint64_t id, const std::string& stored) {
                                   options.overlapping_subscriptions == settings::Overlapping::each,
                                   options.shared_strategy,
                                   record->name};
-  // With the name, the session's node drops a second copy if a failover has left the record in two shards.
-  Forwarder::Fanout fanout{{message, {}, {record->name, fnv1a(context_.name(kSelf))}},
+  Forwarder::Fanout fanout{{message, {}, name_of_round(*record, context_.name(kSelf), record->copies.size())},
                            context_.table.match(search, context_.loop.random()).recipients};
   std::erase_if(fanout.recipients, [&](const peer::Recipient& to) {
     return !late_.wants(to, message->topic, id) || has_copy(*record, to);
@@ -240,6 +249,7 @@ bool KeptMessages::match(uint64_t id, const std::string& stored) {
 }
 
 /// A copy for a session that a clean start has ended is dropped on its way, so it does not count for the next session.
+/// If that one has ended too, no row shows the clean start any more, and both copies can reach a third session.
 bool KeptMessages::has_copy(const KeptRecord& record, const peer::Recipient& to) const {
   const SessionRow* const session = to.group.empty() ? place_of(to).row : nullptr;
   return std::ranges::any_of(record.copies, [&, recipient = copy_for(to).recipient](const KeptCopy& copy) {
