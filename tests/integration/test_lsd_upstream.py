@@ -121,7 +121,7 @@ def test_a_category_that_is_refused_delays_no_other(net, servers):
 
 
 def test_a_dead_receiver_delays_nothing_and_is_used_again_when_it_is_back(net, servers):
-    one, two = servers(tick=0), servers(tick=0)
+    one, two = servers(port=net.ports.take(), tick=0), servers(tick=0)
     edge = edge_to(net, one, two)
     net.start()
     rounds = 0
@@ -264,9 +264,7 @@ def test_a_relay_takes_from_lsd_clients_and_passes_on_to_everything(net, servers
 
 
 def test_a_spool_waits_while_the_receiver_is_down(net, servers):
-    server = servers(tick=0)
-    port = server.port
-    server.stop()
+    port = net.ports.take()
     relay = net.node("relay", receiver={"link": None, "lsd": f"127.0.0.1:{net.ports.take()}", "dir": None},
                      upstreams={"old": {"protocol": "lsd", "addresses": [f"127.0.0.1:{port}"]}},
                      routes=[{"name": "all", "to": ["old"]}])
