@@ -23,7 +23,7 @@ Stage::Stage(uint64_t seed, Deployment deployment, DeliveryLedger::Read read)
     for (const HostPlan& other : plan.hosts)
       fabric.way(plan.hosts[i].name, other.name).latency = world.between(100us, 40ms);
   }
-}
+}  // NOLINT(clang-analyzer-cplusplus.NewDeleteLeaks): `hosts` owns the nodes.
 
 void Stage::start(size_t host) {
   StageHost& own = hosts[host];
