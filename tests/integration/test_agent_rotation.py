@@ -28,8 +28,13 @@ class Log:
 
     @property
     def needed(self):
-        """So many lines must have been delivered before the next rotation takes their last place away."""
+        """The lines below this number must have been delivered before the next rotation takes their last place away."""
         return {"chain": 0, "dateext": 0, "copychain": 0, "compressed": self.written}.get(self.way, self.copied)
+
+    def awaited(self, got):
+        """Returns the needed lines that have not arrived. A count does not tell, because new lines can overtake a copy."""
+        return sorted({b"%s %06d" % (self.name.encode(), n) for n in range(self.needed)} -
+                      {one[:len(self.name) + 7] for one in got})
 
     def write(self):
         count = self.random.choice([1, 3, 40, 700])
@@ -168,11 +173,11 @@ def rotate_all(edge, logs, received, end, turns, rng):
                 log.write()
             for _ in range(rng.choice([0, 1, 1, 2])):
                 # Lines that the rotation removes must have been readable before: otherwise the loss is its fault.
-                if len(received(log)) < log.needed:
+                if log.awaited(received(log)):
                     if away:
                         break
-                    wait_until(lambda log=log: len(received(log)) >= log.needed, 30, lambda log=log: str(
-                        (log.way, len(received(log)), log.needed)) + edge.log()[-1500:])
+                    wait_until(lambda log=log: not log.awaited(received(log)), 30, lambda log=log: str(
+                        (log.awaited(received(log))[:3], log.needed)) + edge.log()[-1500:])
                 log.rotate()
                 if rng.random() < 0.5:
                     log.write()
