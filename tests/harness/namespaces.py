@@ -36,10 +36,12 @@ def open_current():
 
 @contextlib.contextmanager
 def entered(namespace):
-    """Moves this thread into the namespace, or into a new one for None. Processes that it starts there stay there."""
+    """Moves this thread into the namespace, or into a new one with loopback for None. Processes that it starts stay there."""
     with open_current() as before:
         check(LIBC.setns(namespace.fileno(), CLONE_NEWNET) if namespace else LIBC.unshare(CLONE_NEWNET))
         try:
+            if not namespace:
+                ip("link set lo up")
             yield
         finally:
             check(LIBC.setns(before.fileno(), CLONE_NEWNET))
@@ -56,7 +58,7 @@ class Namespaces:
             self.addresses[name] = f"{subnet}.{10 + number}"
             with entered(None):
                 self.hosts[name] = open_current()
-                ip(f"link add eth0 type veth peer name port{number} netns {switch}", "link set lo up",
+                ip(f"link add eth0 type veth peer name port{number} netns {switch}",
                    f"address add {self.addresses[name]}/24 dev eth0", "link set eth0 up")
         with entered(self.switch):
             ip("link add switch up type bridge", *(f"link set port{n} master switch up" for n in range(len(names) + 1)))

@@ -59,7 +59,6 @@ def private_network():
         yield
         return
     with namespaces.entered(None):
-        namespaces.ip("link set lo up")
         yield
 
 

@@ -39,7 +39,6 @@ def make(bundle, tmp_path):
     def make(name="box", network=None):
         if not network:
             with namespaces.entered(None):
-                namespaces.ip("link set lo up")
                 network = namespaces.open_current()
         made.append(Container(bundle, tmp_path / name, network))
         return made[-1]

@@ -182,7 +182,7 @@ def test_a_session_ends_after_30_minutes_without_use(stopped, clock):  # noqa: F
 @pytest.mark.skipif(not namespaces.available(), reason="needs root, for network namespaces")
 def test_plain_http_from_the_network_accepts_no_password_and_no_cookie(net):
     with namespaces.entered(None):
-        namespaces.ip("link set lo up", "address add 192.0.2.1/32 dev lo")
+        namespaces.ip("address add 192.0.2.1/32 dev lo")
         node = net.node("gw", listener=True, api={"bind": f"192.0.2.1:{net.ports.take()}", "insecure_plain": True}).start(SECONDS)
         remote, code = Browser(node), setup_code(node)
         assert not remote.get("dashboard/session")["secure"]
