@@ -40,14 +40,6 @@ TEST(ClusterSeeds, a_loop_between_stale_tables_loses_no_message) {
   EXPECT_EQ(run_cluster_seed(4913, false).failures, "");
 }
 
-// In these runs, a member gets a QoS 2 message just before its node dies. It has QoS 1, or its session is then merged.
-TEST(ClusterSeeds, a_sent_qos_2_message_goes_to_no_second_member) {
-  for (const uint64_t number : {1632, 1675}) {
-    const RunningSeed seed(kClusterCommand, number);
-    EXPECT_EQ(run_cluster_seed(number, false).failures, "");
-  }
-}
-
 TEST(ClusterSeeds, the_node_of_an_ended_session_delays_no_later_move) {
   const RunningSeed seed(kClusterCommand, 2431);
   EXPECT_EQ(run_cluster_seed(2431, false).failures, "");
@@ -277,6 +269,19 @@ TEST_F(ClusterScenario, new_member_takes_the_backlog_of_an_offline_one_except_fo
   sim_->inject(NodeFault::power_cut, 0, 1s);  // the start would find entries that were not removed
   wait(7s);
   EXPECT_EQ(received(fresh), 296u);
+}
+
+TEST_F(ClusterScenario, offline_member_with_qos_1_keeps_the_sent_messages_of_a_qos_2_publisher) {
+  begin({.inflight_max = 4});
+  MqttClient& old = sim_->add_client({.name = "old", .filter = "$share/group/a", .qos = 1, .timeout = 1h}, 0);
+  MqttClient& sender = add("sender", 2);
+  old.hang();
+  publish(sender, 20, {.topic = "a", .qos = 2}, 10ms);
+  old.leave(Ending::disconnected, 20s);
+  const MqttClient& fresh = add_late("fresh", 1, "$share/group/a");
+  wait(10s);
+  EXPECT_EQ(received(old), 4u);
+  EXPECT_EQ(received(fresh), 16u);
 }
 
 TEST_F(ClusterScenario, ended_member_leaves_its_backlog_except_for_sent_qos_2) {
@@ -626,7 +631,7 @@ TEST_F(ClusterScenario, session_after_a_clean_start_gets_the_messages_that_the_o
   subscriber.start_clean();
   subscriber.leave(Ending::disconnected, 0s, "n2");
   wait(12s);
-  publish(sender, 10, {"a"}, 10ms);
+  for (const uint8_t qos : {1, 2}) publish(sender, 5, {.topic = "a", .qos = qos}, 10ms);
   wait(30s);
   subscriber.leave(Ending::disconnected, 0s, "n1");
   wait(5s);
@@ -642,7 +647,7 @@ TEST_F(ClusterScenario, copies_for_two_ended_sessions_reach_the_next_one_once) {
   subscriber.start_clean();
   subscriber.leave(Ending::disconnected, 0s, "n2");
   wait(2500ms);
-  publish(sender, 5, {"a"}, 10ms);
+  for (const uint8_t qos : {1, 2, 1, 2, 2}) publish(sender, 1, {.topic = "a", .qos = qos}, 10ms);
   wait(3s);
   ASSERT_EQ(sim_->status(0).counters.kept_delivered, 5u) << "n0 has copies for the sessions on n1 and n2";
   subscriber.leave(Ending::session_ended, 1s, "n1");
