@@ -37,6 +37,17 @@ def write(edge, category, numbers, text="x"):
     return lines
 
 
+def wait_held(server, node, topics):
+    """Waits until a bridge only probes its denied topics. If a broker grants access while several messages of a topic are in
+    flight, it denies one and accepts the next. That is the exception to the order in docs/bridge.md."""
+    def held():
+        receiver = node.status()["upstreams"][0]["receivers"][0]
+        return (receiver["held_streams"], receiver["in_flight_batches"]) == (topics, 0)
+
+    if server.keys["protocol"] == "mqtt":
+        wait_until(held, 45, node.status)
+
+
 @each_output
 def test_nothing_is_pulled_before_it_can_be_sent(net, server):
     edge, _ = path_to(net, server)
@@ -89,6 +100,7 @@ def test_a_denied_category_waits_and_delays_no_other(net, server, source):
         wait_arrived(server, "good", good, node)
         wait_total(node, "delivered", len(good))  # their cursor does not wait either
         restart()
+    wait_held(server, node, 1)
     server.allow("denied")
     denied += write(edge, "denied", range(len(denied), len(denied) + 100))
     wait_arrived(server, "denied", denied, node)
@@ -112,6 +124,7 @@ def test_many_denied_categories_stop_no_other(net, server):
         good += write(edge, "good", [turn])
         wait_arrived(server, "good", good, relay)
     wait_total(relay, "delivered", len(good), 60)
+    wait_held(server, relay, len(denied))
     server.allow("denied37")
     wait_arrived(server, "denied37", denied["denied37"], relay)
 
