@@ -31,10 +31,15 @@ class Log:
         """The lines below this number must have been delivered before the next rotation takes their last place away."""
         return {"chain": 0, "dateext": 0, "copychain": 0, "compressed": self.written}.get(self.way, self.copied)
 
+    def first_heads(self, count):
+        return [b"%s %06d" % (self.name.encode(), n) for n in range(count)]
+
+    def heads_of(self, lines):
+        return [one[:len(self.name) + 7] for one in lines]
+
     def awaited(self, got):
         """Returns the needed lines that have not arrived. A count does not tell, because new lines can overtake a copy."""
-        return sorted({b"%s %06d" % (self.name.encode(), n) for n in range(self.needed)} -
-                      {one[:len(self.name) + 7] for one in got})
+        return sorted(set(self.first_heads(self.needed)) - set(self.heads_of(got)))
 
     def write(self):
         count = self.random.choice([1, 3, 40, 700])
@@ -98,8 +103,7 @@ class Log:
 
 
 def check(log, got, finished):
-    want = [b"%s %06d" % (log.name.encode(), n) for n in range(log.written)]
-    heads = [one[:len(log.name) + 7] for one in got]
+    want, heads = log.first_heads(log.written), log.heads_of(got)
     known = set(heads)
     assert len(known) == len(heads), (log.way, "twice", sorted({one for one in heads if heads.count(one) > 1})[:3], log.turns)
     assert known <= set(want), (log.way, "foreign", sorted(known - set(want))[:3])
