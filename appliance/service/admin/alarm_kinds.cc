@@ -394,9 +394,9 @@ constexpr AlarmKind kAlarmKinds[] = {
      "A receiver that may have published some events is away. With dedup = \"strict\", no other receiver gets them.",
      "Start that receiver. If it will not return, run `posthouse upstream forget`; its events can then arrive twice."},
     {"upstream_unreachable", Severity::error, "No receiver of an upstream is reachable. The events wait on this node.",
-     "Start the receiver, or correct the address, the firewall or the certificate. `posthouse config check --connect "
-     "FILE` tries each address. On a slow link, wait a minute: the timeouts grow. After a refusal, the next attempt "
-     "can take ten minutes."},
+     "Start the receiver, or correct the address, the firewall, the certificate or the password. `posthouse config "
+     "check --connect FILE` tries each address. On a slow link, wait a minute: the timeouts grow. After a rejected "
+     "certificate or login, the next attempt can take ten minutes."},
 };
 static_assert(std::ranges::is_sorted(kAlarmKinds, {}, &AlarmKind::code));
 
