@@ -78,7 +78,7 @@ struct HubCounters {
       PH_METRIC(held, {"cluster_held_messages", "Messages that wait for the end of a session move."}),
       PH_METRIC(fence_timeouts, {"cluster_fence_timeouts_total", "Session moves that may have reordered messages."}),
       PH_METRIC(dropped_session_ended, {"cluster_dropped_total", "Messages that arrived after their session's end."}),
-      PH_METRIC(duplicate_events, {"cluster_duplicate_events_total", "Events that another node had published."}),
+      PH_METRIC(duplicate_events, {"cluster_duplicate_events_total", "Duplicate messages that this node dropped."}),
       PH_METRIC(preloads_completed, kPreloads, "completed"),
       PH_METRIC(preloads_failed, kPreloads, "failed"),
       PH_METRIC(retained_repaired, {"cluster_retained_repaired_total", "Retained messages corrected by digests."}),
