@@ -149,14 +149,13 @@ def test_a_node_continues_where_lsd_has_stopped(site, recipe):
     assert wait_until(lambda: received(far, "clicks"), 60) == ["new"]
 
 
-def start_headquarters(site, gateway):
+def start_headquarters(site, gateway, ca_file):
     """Starts a Mosquitto with TLS, and returns the command that reads the messages of a session there."""
     hq = site["hq"]
     hq.run("posthouse pki init ca; posthouse pki issue ca hq --dns hq.example; touch users; mosquitto_passwd -b users gw-17 secret17")
     hq.write("mosquitto.conf", "user root\npassword_file users\nlistener 8883\ncertfile ca/hq.crt\nkeyfile ca/hq.key\n")
     hq.serve("mosquitto -c mosquitto.conf", 8883)
-    for folder in ("mosquitto", "posthouse"):
-        gateway.write(f"/etc/{folder}/hq-ca.crt", hq.run("cat ca/ca.crt"))
+    gateway.write(ca_file, hq.run("cat ca/ca.crt"))
     reader = "mosquitto_sub -h hq.example -p 8883 --cafile ca/ca.crt -u gw-17 -P secret17 -i reader -c -q 1 -t 'site1/#' -v"
     hq.run(reader + " -E")
     return lambda: hq.run(reader + " -C 1")
@@ -164,7 +163,7 @@ def start_headquarters(site, gateway):
 
 def test_a_node_replaces_mosquitto_and_its_bridge(site, recipe):
     gateway = site["gw-17"]
-    read = start_headquarters(site, gateway)
+    read = start_headquarters(site, gateway, "/etc/mosquitto/hq-ca.crt")
     steps = recipe("Replace Mosquitto and its bridge")
     gateway.write("/etc/mosquitto/mosquitto.conf", "listener 1883 127.0.0.1\nallow_anonymous true\n" + steps.blocks["conf"][0])
     assert "hq.example:8883" in steps.run_next(gateway)
@@ -176,7 +175,7 @@ def test_a_node_replaces_mosquitto_and_its_bridge(site, recipe):
 
 def test_a_node_sends_to_a_foreign_broker(site, recipe):
     gateway = site["gw-17"]
-    read = start_headquarters(site, gateway)
+    read = start_headquarters(site, gateway, "hq-ca.crt")
     steps = recipe("Send to a third-party broker", "bridge.md")
     gateway.write("posthouse.toml", steps.toml[0])
     gateway.write("hq.password", "secret17\n")
