@@ -68,6 +68,23 @@ def test_inputs_take_lines_over_http_syslog_and_otlp(site, recipe):
     assert received(gw, "orders") == ["paid"]
 
 
+def test_the_redaction_example_hides_secrets_and_drops_only_health_checks(site, recipe):
+    page, gw = recipe(None, "redaction.md"), site["gw"]
+    gw.write("posthouse.toml", f"""
+        agent = {{ dir = "/var/spool/posthouse" }}
+        receiver = {{ dir = "/var/lib/posthouse/events" }}
+        {page.toml[0].replace('"datacenter"', '"files"')}""")
+    gw.run("posthouse config apply posthouse.toml")
+    assert "GET /login?password=***" in page.run_next(gw)
+    dropped = ["GET /health HTTP/1.1", "GET /health?deep=1"]
+    kept = ["GET /healthcare", "GET /?Password=hunter2&token=hunter2&page=2", 'password="hunter2"', '{"url":"/?token=hunter2"}',
+            "end"]
+    gw.write("lines", "\n".join(dropped + kept) + "\n")
+    gw.run("cat lines > /var/spool/posthouse/clicks.log")
+    wait_for_output(gw, "posthouse events read clicks", "end")
+    assert received(gw, "clicks") == sorted(line.replace("hunter2", "***") for line in kept)
+
+
 def test_an_edge_sends_lines_and_messages_to_a_datacenter(site, recipe):
     fra, edge = site["fra-1"], site["edge-17"]
     lines = recipe("Edge to datacenter")
