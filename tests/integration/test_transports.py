@@ -1,5 +1,5 @@
 """Attacks of a client on the broker over each of the four transports: nothing makes it crash, stall or grow. One node
-serves the whole file, so remains of one test would show in the next ones."""
+serves many tests, so remains of one test would show in the next ones."""
 import contextlib
 import functools
 import itertools
@@ -21,7 +21,7 @@ from harness.wire import PUBACK, PUBCOMP, PUBREC, PUBREL, ack, connect, pingreq,
 
 MIB = 1024 * 1024
 WAIT = 120
-CONNECT_SECONDS = 4  # broker.connect_timeout
+CONNECT_SECONDS = 4  # broker.connect_timeout, in the tests that wait for it
 INFLIGHT, QUEUED = 32, 1000  # broker.inflight_max, broker.mqueue_messages_max
 SUBSCRIPTIONS = 1000  # broker.subscriptions_max
 RECEIVE_MAX, AWAITING_V3 = 100, 10_000  # broker.receive_max; maximum of unreleased messages with version 3: base/limits.h
@@ -30,17 +30,19 @@ SMALL = 16 * 1024  # buffers of a socket that the client does not read: bytes in
 Wire = functools.partial(TransportClient, wait=WAIT)
 each_transport = pytest.mark.parametrize("kind", TRANSPORTS)
 outer_transports = pytest.mark.parametrize("kind", cases(TRANSPORTS, short=["mqtt", "wss"]))  # no layer, and both
+# Other tests open dozens of TLS connections before their first CONNECT, which can take longer than this.
+short_connect_timeout = pytest.mark.parametrize("gateway", [CONNECT_SECONDS], indirect=True)
 
 
 @pytest.fixture(scope="module")
-def gateway(tmp_path_factory):
+def gateway(request, tmp_path_factory):
     from harness.node import binary
     assert binary(), "posthouse is not built"
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (min(hard, max(soft, 4096)), hard))
     net = Net(binary(), tmp_path_factory.mktemp("transports"), random.Random())
     node = gateway_of_each_kind(net, binary(), net.folder, {
-        "workers": 2, "connect_timeout": f"{CONNECT_SECONDS}s",
+        "workers": 2, "connect_timeout": f"{getattr(request, 'param', WAIT)}s",
         # Clients connect in the middle of these floods: a busy machine would make the node refuse them.
         "overload_protection": {"enable": False}})
     yield node
@@ -238,6 +240,7 @@ def test_who_writes_byte_by_byte_is_served(node, others):
     assert others()
 
 
+@short_connect_timeout
 def test_who_writes_too_slowly_has_the_time_that_everybody_has(node, others):
     """CONNECT has to come within its time, and a packet within the keep-alive, however many bytes come meanwhile."""
     before = counters(node)
@@ -303,6 +306,7 @@ def halfway(node):
     return out
 
 
+@short_connect_timeout
 def test_handshakes_that_stop_half_way_end_in_time_and_cost_nobody(node, others):
     before, rounds = counters(node), 15
     with Peak(node, 24 * MIB):
