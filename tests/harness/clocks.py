@@ -17,5 +17,7 @@ def clock(tmp_path):
                        "FAKETIME_DISABLE_SHM": "1"}
 
         def set(self, text):
-            self.path.write_text(text)
+            # Atomic, because a node reads the file at any time, and Debian 13's libfaketime exits if it is empty.
+            self.path.with_suffix(".new").write_text(text)
+            self.path.with_suffix(".new").rename(self.path)
     return Clock()

@@ -163,18 +163,14 @@ def test_a_command_waits_for_a_change_on_a_busy_node(node):
 
 @pytest.mark.skipif(not LIBRARY, reason="libfaketime is not installed")
 def test_a_session_ends_after_30_minutes_without_use(stopped, clock):  # noqa: F811
-    def advance(offset):  # atomically, because the node reads the file at any time
-        clock.path.with_suffix(".new").write_text(offset)
-        clock.path.with_suffix(".new").rename(clock.path)
-
-    advance("+0")
+    clock.set("+0")
     node = stopped.launch(**clock.environment).wait_ready(SECONDS)
     active, idle = administrator(node), Browser(node).log_in()
-    advance("+20m")
+    clock.set("+20m")
     active.get("clients")
     with idle.stream() as wait_event:
         assert idle.logged_in()
-        advance("+31m")
+        clock.set("+31m")
         wait_event("end")
     assert active.logged_in() and not idle.logged_in()
 
