@@ -8,6 +8,7 @@ import struct
 import subprocess
 
 from harness import wire
+from harness.waiting import patience
 
 UPGRADE = (b"GET /mqtt HTTP/1.1\r\nHost: gw\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n"
            b"Sec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\nSec-WebSocket-Version: 13\r\n"
@@ -18,7 +19,7 @@ WAIT = 30
 
 def open_tcp(port, source=""):
     """`source`: the client's own address; any of 127.0.0.0/8."""
-    return socket.create_connection(("127.0.0.1", port), timeout=WAIT, source_address=(source, 0) if source else None)
+    return socket.create_connection(("127.0.0.1", port), timeout=patience(WAIT), source_address=(source, 0) if source else None)
 
 
 def client_context(ca, cert=None, key=None):
