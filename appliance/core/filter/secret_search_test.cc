@@ -92,7 +92,7 @@ TEST(Prefilter, rare_syntax_hides_no_match) {
                                                        {"x(?i:y)[^a]", "xYA"},
                                                        {"(?s)a.b", "a\nb"},
                                                        {R"(a\Cb{0}c{,2})", "a\nc{,2}"},
-                                                       {"(?i)\xC4", "\xE4"},
+                                                       {"(?i)\xC4z", "\xC4Z"},
                                                        {"x(|a)y", "xy"},
                                                        {R"(=\d{13};)", "=1234567890123;"},
                                                        {"<(abcdefghijklmn|opqrstuvwxyz)>", "<abcdefghijklmn>"}};
@@ -101,6 +101,15 @@ TEST(Prefilter, rare_syntax_hides_no_match) {
     const Extent all{0, ByteView(text).size()};
     ASSERT_TRUE(RE2::FullMatch(text, pattern.whole)) << source;
     EXPECT_TRUE(pattern.prefilter.find(text, all) == all) << source;
+  }
+}
+
+// The RE2 of Debian 12 also matches the byte E4 here, and that of Debian 13 does not.
+TEST(Prefilter, folds_the_case_of_the_same_bytes_as_re2) {
+  const Pattern pattern("(?i)\xC4", false);
+  for (int value = 0; value < 256; ++value) {
+    const std::string text(1, static_cast<char>(value));
+    EXPECT_EQ(pattern.prefilter.find(text, {0, 1}).has_value(), RE2::FullMatch(text, pattern.whole)) << value;
   }
 }
 
