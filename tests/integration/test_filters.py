@@ -192,6 +192,18 @@ def test_route_explain_shows_the_lines_that_the_agent_stores(net):
         assert explained(node, sample, text).split("\n") == wait_lines(node, "app", 2) == ["ERROR\\n pw=***", "INFO"]
 
 
+@pytest.mark.parametrize("rule, expected", [
+    ({"keep": "ошибка|авария"}, ["ошибка\\n ключ=1", "авария"]),
+    ({"drop": "ошибка|авария"}, ["запуск"]),
+    ({"mask": r"(пароль|ключ)=(?P<secret>\S+)"}, ["ошибка\\n ключ=***", "авария", "запуск"]),
+], ids=["keep", "drop", "mask"])
+def test_alternatives_that_begin_with_the_same_non_ascii_byte(net, rule, expected):
+    agent = {"category": [{"match": ["app"], "multiline_start": "^(?:ошибка|авария|запуск)"}]}
+    node = net.node("gw", agent=agent, receiver={"link": None}, routes=routes("files", filter=[rule])).start()
+    append(node.source_dir / "app.log", text_of(["ошибка", " ключ=1", "авария", "запуск"]))
+    assert wait_lines(node, "app", len(expected)) == expected
+
+
 def test_a_filter_without_an_effect_is_refused(net):
     node = net.receiver(routes=routes("files"))
     done = node.command("config", "check", str(node.config_path))

@@ -9,17 +9,13 @@
 
 #include "base/limits.h"
 #include "codec/json/scan.h"
+#include "core/filter/byte_regex.h"
 
 namespace ph::agent {
 
 struct Multiline::Pattern {
-  explicit Pattern(const std::string& text) : regex(text, options()) {}
   /// Lines are bytes: one that is no UTF-8 begins an event as well.
-  static RE2::Options options() {
-    RE2::Options bytes(RE2::Latin1);
-    bytes.set_log_errors(false);
-    return bytes;
-  }
+  explicit Pattern(const std::string& text) : regex(filter::byte_regex(text)) {}
   RE2 regex;
 };
 

@@ -19,7 +19,7 @@ std::vector<Token> tokens_of(ByteView pattern) {
   std::string token;
   for (re2::StringPiece rest(pattern.data(), pattern.size()); !rest.empty();) {
     if (RE2::Consume(&rest, kOperator, &token)) {
-      out.push_back({token});
+      out.push_back({.text = token, .end = pattern.size() - rest.size()});
     } else if (RE2::Consume(&rest, kQuoted, &token)) {
       for (const char literal : token) out.push_back({RE2::QuoteMeta(std::string(1, literal)), true});
     } else {

@@ -12,6 +12,7 @@ namespace ph::filter {
 struct Token {
   std::string text;
   bool atom = false;
+  size_t end = 0;  // of an operator: its offset in the pattern, plus its size
 
   bool sets_flags() const { return !atom && text.starts_with('(') && text.ends_with(')'); }
   /// Returns 1 for the beginning of a group, -1 for its end, and otherwise 0.

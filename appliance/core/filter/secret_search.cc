@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "base/result.h"
+#include "core/filter/byte_regex.h"
 #include "core/filter/partial_pattern.h"
 
 namespace ph::filter {
@@ -13,20 +14,15 @@ constexpr size_t kFirstWindow = 4;
 /// Probes begin when an event has cost this number of bytes, so that usual events need none.
 constexpr uint64_t kUnprobedBytes = 16UL * 1024;
 
-RE2::Options on_bytes() {
-  RE2::Options options(RE2::Latin1);
-  options.set_log_errors(false);
-  return options;
-}
-
 }  // namespace
 
-Pattern::Pattern(const std::string& text, bool mask) : whole(text, on_bytes()) {
+Pattern::Pattern(const std::string& text, bool mask) : whole(byte_regex(text)) {
   if (!whole.ok()) return;
   prefilter = Prefilter(text);
   if (!mask) return;
   const auto& names = whole.NamedCapturingGroups();
   if (const auto secret = names.find("secret"); secret != names.end()) group = static_cast<size_t>(secret->second);
+  // Each atom of these two is a group of its own, so RE2 finds nothing to merge, and they need no byte_regex().
   if (!partial.emplace(partial_pattern(text), on_bytes()).ok()) partial.reset();
   if (const auto before = lead_of_secret(text); before && !lead.emplace(*before, on_bytes()).ok()) lead.reset();
 }

@@ -12,6 +12,7 @@
 #include "base/name.h"
 #include "codec/event/block.h"
 #include "codec/mqtt/text.h"
+#include "core/filter/byte_regex.h"
 #include "core/settings/address.h"
 #include "core/settings/at.h"
 #include "core/settings/filters.h"
@@ -166,9 +167,7 @@ class Check {  // Large class: one function per table
   }
   static std::string pattern_fault(const std::string& text) {
     if (text.size() > kPatternMax) return "longer than " + std::to_string(kPatternMax) + " bytes";
-    RE2::Options options(RE2::Latin1);  // the same options as in the agent
-    options.set_log_errors(false);
-    const RE2 tried(text, options);
+    const RE2 tried = filter::byte_regex(text);  // the same options as in the agent
     if (!tried.ok()) return tried.error();
     return RE2::FullMatch("", tried) && !text.empty() ? "it matches every line" : "";
   }
