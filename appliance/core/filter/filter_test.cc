@@ -136,6 +136,30 @@ TEST(Filter, an_escaped_key_hides_no_value) {
             R"({"cl\u00e9":"***","b":1})");
 }
 
+TEST(Filter, a_value_behind_an_escaped_key_may_have_quotes_and_backslashes) {
+  const Rule rule{.mask = R"re("(clé|a/b)"\s*:\s*"(?P<secret>(?:[^"\\]|\\.)*)")re"};
+  for (const char* key : {R"(cl\u00e9)", R"(a\/b)"}) {
+    for (const char* value : {R"(x\"y)", R"(\"x)", R"(x\\\"y)", R"(x\u0022y)", R"(\\u0022\n\u00e9\"x)"}) {
+      std::string event = fmt::format(R"({{"{}": "{}"}})", key, value), result = fmt::format(R"({{"{}": "***"}})", key);
+      for (int depth = 1; depth <= 8; ++depth) {
+        EXPECT_EQ(masked(rule, event), result) << event;
+        EXPECT_EQ(masked(rule, "INFO " + event), "INFO " + result) << event;
+        for (std::string* text : {&event, &result}) {
+          std::string outer = R"({"m":)";
+          append_json_string(outer, *text);
+          *text = outer + "}";
+        }
+      }
+    }
+  }
+  // Not nested: there, a backslash at the end also takes the text up to the next quote (docs/redaction.md).
+  EXPECT_EQ(masked(rule, R"({"cl\u00e9": "x\\"})"), R"({"cl\u00e9": "***"})");
+}
+
+TEST(Filter, an_escaped_letter_does_not_extend_a_secret_over_a_quote) {
+  EXPECT_EQ(masked({.mask = R"(clé=(?P<secret>[^"]+))"}, R"(["\"cl\u00e9=x\" y"])"), R"(["\"cl\u00e9=***\" y"])");
+}
+
 void escape_lines(std::string& out, ByteView bytes) {
   for (const char c : bytes) out += c == '\n' ? "\\n" : c == '\\' ? "\\\\" : std::string(1, c);
 }

@@ -41,6 +41,7 @@ class MaskSearch {
     state_.budget.left += share;
     if (first) search_line(std::max(from, first->begin));
     if (hidden && (views_.strings().empty() || has_escaped_key())) search_levels();
+    for (size_t level = 0; hidden && level < views_.levels().size(); ++level) search_with_escaped_quotes(level);
     join_overlaps(secrets_);
     return std::move(secrets_);
   }
@@ -189,19 +190,40 @@ class MaskSearch {
         views_.strings(), [this](Extent string) { return is_key(line_, string) && string.of(line_).contains('\\'); });
   }
 
+  const std::string& level_replacement() { return views_.strings().empty() ? replacement_.text : replacement_.in_json; }
+
+  /// Returns the place in the line of a secret in a level. It ends with its string.
+  Extent level_secret(size_t level, Extent part) {
+    Extent secret = views_.in_line(level, part);
+    const Extent* const string = string_of(secret);
+    const bool spans_member = string && pattern_.group == 0 && is_key(line_, *string);
+    if (string && !spans_member) secret.end = std::min(secret.end, string->end);
+    return secret;
+  }
+
   /// Adds the secrets of the whole line without its escapes.
   void search_levels() {
-    const std::string& replacement = views_.strings().empty() ? replacement_.text : replacement_.in_json;
     for (size_t level = 0; level < views_.levels().size(); ++level) {
       const ByteView text = views_.levels()[level].text();
-      search(text, {0, text.size()}, replacement, [&](Extent part) {
-        Extent secret = views_.in_line(level, part);
-        const Extent* const string = string_of(secret);
-        const bool spans_member = string && pattern_.group == 0 && is_key(line_, *string);
-        if (string && !spans_member) secret.end = std::min(secret.end, string->end);
-        return secret;
-      });
+      search(text, {0, text.size()}, level_replacement(), [&](Extent part) { return level_secret(level, part); });
     }
+  }
+
+  /// In {"cl\u00e9":"a\"b"}, the source of a level hides the key, and in the level the value ends after "a". So this
+  /// searches a form between the two, in which only quotes and backslashes have escapes.
+  void search_with_escaped_quotes(size_t level) {
+    const ByteView source = level == 0 ? line_ : views_.levels()[level - 1].text();
+    if (!source.contains("\\u") && !source.contains("\\/")) return;
+    const Unescaped& plain = views_.levels()[level];
+    const Unescaped quoted(source, std::pmr::new_delete_resource(), R"("\)");
+    if (!quoted.has_escapes() || quoted.text().size() == plain.text().size()) return;
+    search(quoted.text(), {0, quoted.text().size()}, level_replacement(), [&](Extent found) {
+      const Extent in_source = quoted.to_source(found);
+      Extent part{plain.from_source(in_source.begin), plain.from_source(in_source.end)};
+      // A pattern that stops inside an escape, as `[^"]*` does, is not written for this form.
+      if (plain.to_source(part) != in_source) part.end = part.begin;
+      return level_secret(level, part);
+    });
   }
 
   const Pattern& pattern_;

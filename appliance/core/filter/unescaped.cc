@@ -33,7 +33,8 @@ uint8_t write_utf8(char* out, char32_t point) {
 
 }  // namespace
 
-Unescaped::Unescaped(ByteView source, std::pmr::memory_resource* memory) : text_(source, memory), escapes_(memory) {
+Unescaped::Unescaped(ByteView source, std::pmr::memory_resource* memory, ByteView kept)
+    : text_(source, memory), escapes_(memory) {
   PH_ASSERT(source.size() <= UINT32_MAX, "no event has 4 GiB");
   constexpr size_t kUsualEscapes = 16;
   escapes_.reserve(kUsualEscapes);
@@ -41,6 +42,10 @@ Unescaped::Unescaped(ByteView source, std::pmr::memory_resource* memory) : text_
   for (size_t at = source.find('\\'); at != ByteView::npos; at = source.find('\\', std::max(at + 1, read))) {
     const Character escape = read_escape(source.substr(at));
     if (escape.size == 0) continue;
+    if (escape.point < 0x80 && kept.contains(static_cast<char>(escape.point))) {
+      ++at;  // the second backslash of a pair begins no escape
+      continue;
+    }
     written += source.copy(text_.data() + written, at - read, read);
     escapes_.push_back({static_cast<uint32_t>(written), static_cast<uint32_t>(at),
                         write_utf8(text_.data() + written, escape.point), static_cast<uint8_t>(escape.size)});

@@ -16,7 +16,9 @@ namespace ph::filter {
 
 class Unescaped {
  public:
-  explicit Unescaped(ByteView source, std::pmr::memory_resource* memory = std::pmr::new_delete_resource());
+  /// The ASCII characters in `kept` keep their escapes.
+  explicit Unescaped(ByteView source, std::pmr::memory_resource* memory = std::pmr::new_delete_resource(),
+                     ByteView kept = {});
 
   ByteView text() const { return text_; }
   bool has_escapes() const { return !escapes_.empty(); }
