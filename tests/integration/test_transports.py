@@ -344,7 +344,9 @@ def test_a_flood_at_qos_2_that_releases_nothing_is_ended(node, others, kind, ver
     if version == 5:
         assert (answers[-1].type, answers[-1].reason, answers[-1].props) == ("disconnect", 0x93, None)
     assert more(node, before, "limit_receive_maximum") == 1
-    assert len(watcher.ping()) == allowed
+    for _ in range(allowed):  # a ping can overtake the messages of another worker
+        watcher.message("flood")
+    watcher.nothing()
     watcher.close()
 
 
