@@ -142,6 +142,10 @@ if(PH_TESTS)
       if(file MATCHES "^integration.(transports|dashboard_browser|interface)$")  # floods of packets; Chromium; many processes
         set(slots ${PH_TEST_SLOTS})
         set(cost 1000)  # so many slots are rarely free later
+      elseif(PH_SANITIZE)
+        # Nodes with a sanitizer compute more than they wait. With a share of a core they miss the product's fixed timeouts,
+        # such as 1 s for a piece of a preload, or 30 s for a restart before the takeover of a spool.
+        set(slots ${PH_TEST_SLOTS})
       endif()
       foreach(part RANGE 1 ${parts})
         set(test ${file})
