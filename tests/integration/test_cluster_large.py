@@ -46,8 +46,11 @@ def test_a_preloaded_payload_is_not_sent_again_and_survives_a_failover(make_clus
     cluster.wait_agreed(routes=1)
     before, payload = bytes_sent(cluster), os.urandom(LARGE)
     connect(a, "publisher", False).publish("t", payload, 1)
-    wait_status(lambda: b.view()["preloads_completed"]
-                and cluster.total("preloads_completed") == (bytes_sent(cluster) - before) // LARGE, cluster.describe)
+
+    def each_copy_was_preloaded():
+        assert cluster.total("preloads_failed") == 0, cluster.describe()
+        return b.view()["preloads_completed"] and cluster.total("preloads_completed") == (bytes_sent(cluster) - before) // LARGE
+    wait_status(each_copy_was_preloaded, cluster.describe)
     b.kill()
     connect(c, "subscriber").message("t", payload)
 
