@@ -204,6 +204,16 @@ def test_alternatives_that_begin_with_the_same_non_ascii_byte(net, rule, expecte
     assert wait_lines(node, "app", len(expected)) == expected
 
 
+def test_keep_passes_escaped_json_unchanged_through_an_outage(net):
+    far = net.receiver()
+    edge = net.edge("edge", [far], agent=QUICK_AGENT, routes=routes("next", filter=[{"keep": "Störung"}])).start()
+    wanted = [json.dumps({"text": "Störung"}), json.dumps({"log": json.dumps({"text": "Störung"})}), "Störung"]
+    append(edge.source_dir / "app.log", text_of([json.dumps({"text": "Stärkung"}), *wanted]))
+    edge.restart()
+    far.start()
+    assert wait_lines(far, "app", len(wanted)) == wanted
+
+
 def test_a_filter_without_an_effect_is_refused(net):
     node = net.receiver(routes=routes("files"))
     done = node.command("config", "check", str(node.config_path))

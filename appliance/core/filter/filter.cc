@@ -46,13 +46,16 @@ class Filter::Pass {
   void skip_last_base64() { state_.skip_last_base64 = true; }
   uint64_t scanned() const { return state_.budget.scanned; }
 
-  /// Needs no budget, because it is one search.
+  /// Needs no budget, because it is one search, or two for `keep`.
   bool matches(const Step& step) {
     const ByteView text = event_.of(line_);
     if (!found_) found_ = step.clues->set.scan(text);
-    if ((*found_ & step.buckets) == 0 || !step.pattern.prefilter.may_match(text)) return false;
-    state_.budget.scanned += text.size();
-    return step.pattern.whole.Match({text.data(), text.size()}, 0, text.size(), RE2::UNANCHORED, nullptr, 0);
+    if ((*found_ & step.buckets) != 0 && search(step.pattern, text)) return true;
+    // The sender's JSON library must not decide whether an event survives. `drop` does not decode, because an existing
+    // configuration would then drop more events.
+    if (step.action != Action::keep) return false;
+    const auto decoded = without_optional_escapes(text);
+    return decoded && search(step.pattern, *decoded);
   }
 
   void mask(const Step& step) {
@@ -116,6 +119,12 @@ class Filter::Pass {
     LineViews views;
     std::vector<Secret> replaced;
   };
+
+  bool search(const Pattern& pattern, ByteView text) {
+    if (!pattern.prefilter.may_match(text)) return false;
+    state_.budget.scanned += text.size();
+    return pattern.whole.Match({text.data(), text.size()}, 0, text.size(), RE2::UNANCHORED, nullptr, 0);
+  }
 
   void add_from_intact(const Step& step, uint64_t share, std::vector<Secret>& secrets) {
     const size_t unsearched = std::exchange(state_.unsearched, SIZE_MAX);

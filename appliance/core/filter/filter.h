@@ -36,7 +36,8 @@ class Filter {
   /// If masks have made an event longer by this number of bytes, further replacements are cut to the size of their
   /// match.
   static constexpr size_t kGrowthMax = 32UL * 1024;
-  /// Each rule may scan an event this number of times. All rules share a reserve for patterns with dense matches.
+  /// Each rule may scan an event this number of times, and `keep` also scans its decoded form. All rules share a
+  /// reserve for patterns with dense matches.
   static constexpr uint64_t kScansPerRule = 32;
   static constexpr uint64_t kScansReserve = 64;
   static constexpr uint64_t kReserveBytesMin = 256UL * 1024;

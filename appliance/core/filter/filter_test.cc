@@ -28,6 +28,38 @@ TEST(Filter, rules_apply_in_their_order) {
   EXPECT_FALSE(filter->apply("a fox").dropped_by || filter->apply("a fox").masked);
 }
 
+bool keeps(const std::string& pattern, ByteView event) {
+  return !made({{.keep = pattern}})->apply(event).dropped_by;
+}
+
+TEST(Filter, keep_finds_each_json_spelling_of_a_text) {
+  EXPECT_TRUE(keeps("Störung", R"({"m":"St\u00f6rung"})"));
+  EXPECT_TRUE(keeps("Störung", R"(12:00 {"m":"St\u00F6rung)"));
+  EXPECT_TRUE(keeps("/api/v1", R"({"path":"\/api\/v1"})"));
+  EXPECT_TRUE(keeps("<error>", R"({"m":"\u003cerror\u003e"})"));
+  EXPECT_TRUE(keeps("Störung.*Pumpe", R"({"m":"St\u00f6rung\nPumpe"})"));
+  EXPECT_TRUE(keeps(R"(St\\u00f6rung)", R"({"m":"St\u00f6rung"})"));
+  EXPECT_FALSE(keeps("Störung", R"({"m":"St\u00e4rkung \/"} \)"));
+}
+
+TEST(Filter, keep_finds_a_text_at_each_depth_of_json_in_json) {
+  std::string plain = R"({"m":"C:\\Übersicht/😀 \"ö\""})";
+  std::string escaped = R"({"m":"C:\\\u00dcbersicht\/\ud83d\ude00 \"\u00f6\""})";
+  for (int depth = 0; depth < 4; ++depth) {
+    EXPECT_TRUE(keeps("^\\Q" + plain + "\\E$", escaped)) << escaped;
+    for (std::string* text : {&plain, &escaped}) append_json_string(*text, std::exchange(*text, {}));
+  }
+}
+
+TEST(Filter, keep_does_not_take_quoted_json_for_a_field) {
+  EXPECT_FALSE(keeps(R"("level":"error")", R"({"level":"info","m":"\u00f6 {\"level\":\"error\"}"})"));
+  EXPECT_FALSE(keeps(R"("level":"error")", R"({"m":"\u0022level\u0022:\u0022error\u0022"})"));
+}
+
+TEST(Filter, drop_does_not_decode_escapes) {
+  EXPECT_FALSE(made({{.drop = "Störung"}})->apply(R"({"m":"St\u00f6rung"})").dropped_by);
+}
+
 TEST(Filter, only_the_group_secret_narrows_a_mask) {
   EXPECT_EQ(masked({.mask = R"((pw|token)=\S+)"}, "a pw=1 token=22"), "a *** ***");
   EXPECT_EQ(masked({.mask = R"((pw|token)=(?P<secret>\S+))"}, "a pw=1 token=22"), "a pw=*** token=***");

@@ -1,6 +1,7 @@
 #include "core/filter/unescaped.h"
 
 #include <algorithm>
+#include <bit>
 
 #include "base/result.h"
 #include "base/utf8.h"
@@ -76,6 +77,25 @@ size_t Unescaped::from_source(size_t place) const {
   if (escape == escapes_.begin()) return place;
   --escape;
   return escape->end() + place - std::min(place, escape->source_end());
+}
+
+std::optional<std::string> without_optional_escapes(ByteView source) {
+  std::string flat;  // each optional escape has one backslash at most
+  size_t copied = 0;
+  for (size_t at = source.find('\\'), end = 0; at != ByteView::npos; at = source.find('\\', end)) {
+    end = std::min(source.find_first_not_of('\\', at), source.size());
+    const ByteView escape = source.substr(end - 1);
+    const bool slash = escape.starts_with("\\/");
+    if (!slash && !escaped_unit(escape)) continue;
+    // Each level of nesting doubles all backslashes. So the lowest bit of their number counts those of the escape, and
+    // the others are a backslash of the text.
+    const size_t own = size_t{1} << std::countr_zero(end - at);
+    flat.append(source.substr(copied, (slash ? at : end - own + 1) - copied));
+    copied = end;
+  }
+  if (copied == 0) return std::nullopt;
+  flat.append(source.substr(copied));
+  return std::string(Unescaped(flat, std::pmr::new_delete_resource(), "\"\\\n\t\r\b\f'").text());
 }
 
 }  // namespace ph::filter

@@ -6,6 +6,7 @@
 
 #include <cstdint>
 #include <memory_resource>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -42,5 +43,10 @@ class Unescaped {
   std::pmr::string text_;
   std::pmr::vector<Sequence> escapes_;
 };
+
+/// Decodes the escapes that only some JSON writers use, also in JSON inside JSON: Python writes "ö" as \u00f6, and PHP
+/// writes "/" as \/. Quotes, backslashes and line breaks keep their escapes. Returns nullopt if there are none to
+/// decode.
+std::optional<std::string> without_optional_escapes(ByteView source);
 
 }  // namespace ph::filter
