@@ -1,6 +1,7 @@
 #include "core/settings/filters.h"
 
 #include "core/filter/filter.h"
+#include "core/filter/non_ascii.h"
 
 namespace ph::settings {
 namespace {
@@ -15,6 +16,14 @@ Key<filter::Rule> replace_key() {
           },
           [](const filter::Rule& row) { return row.replace ? in_quotes(*row.replace) : std::string(); },
           "\"[card]\""};
+}
+
+/// A note, because a new warning would fail `config check --deny-warnings` for a configuration that a release accepts.
+void note_non_ascii(const filter::Rule& rule, const At& row, Diagnostics& out) {
+  for (const auto& [key, pattern] : {std::pair("keep", &rule.keep), {"drop", &rule.drop}, {"mask", &rule.mask}})
+    if (const auto pitfall = filter::non_ascii_pitfall(*pattern))
+      out.note(row.place(key), "`" + std::string(key) + "` can miss non-ASCII text: " + std::string(pitfall->cause),
+               std::string(pitfall->remedy));
 }
 
 }  // namespace
@@ -59,6 +68,7 @@ void check_filters(const Settings& settings, const Route& route, const At& at, D
     else if (rule.replace && (rule.replace->contains("$1") || rule.replace->contains("\\1")))
       out.warning(row.place("replace"), "`replace` is written as it is, without groups",
                   "to keep a part of the match, put the rest into (?P<secret>...)");
+    if (made) note_non_ascii(rule, row, out);
   }
   const bool has_link = settings.receiver && !settings.receiver->link.empty();
   if (!has_link || (!route.topics.empty() && route.categories.empty())) return;
