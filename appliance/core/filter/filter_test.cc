@@ -188,6 +188,26 @@ TEST(Filter, a_value_behind_an_escaped_key_may_have_quotes_and_backslashes) {
   EXPECT_EQ(masked(rule, R"({"cl\u00e9": "x\\"})"), R"({"cl\u00e9": "***"})");
 }
 
+TEST(Filter, escapes_in_a_value_hide_it_from_no_pattern_with_its_key) {
+  struct Case {
+    const char *pattern, *value, *result;
+  };
+  for (const auto& [pattern, value, result] :
+       {Case{R"re("k":\s*"(?P<secret>[\w\x80-\xff]+)")re", R"(J\u00f6rg)", "***"},
+        Case{R"("k":\s*"(?P<secret>[\w\x80-\xff]+))", R"(J\u00f6rg)", "***"},
+        Case{R"("k":\s*"clé=(?P<secret>\w+))", R"(cl\u00e9=x)", R"(cl\u00e9=***)"},
+        Case{R"("k":\s*"/reset/(?P<secret>\w+))", R"(\/reset\/x)", R"(\/reset\/***)"},
+        Case{R"("k":\s*"Bearer\s(?P<secret>\w+))", R"(Bearer\tx)", R"(Bearer\t***)"},
+        Case{R"(\Wüber=(?P<secret>\w+))", R"(\u00fcber=x)", R"(\u00fcber=***)"}}) {
+    for (const char* next : {"1", R"("\"")", R"("\u00e9")"}) {
+      const std::string event = fmt::format(R"({{"k": "{}","n":{}}})", value, next);
+      const std::string expected = fmt::format(R"({{"k": "{}","n":{}}})", result, next);
+      EXPECT_EQ(masked({.mask = pattern}, event), expected) << pattern;
+      EXPECT_EQ(masked({.mask = pattern}, "INFO " + event), "INFO " + expected) << pattern;
+    }
+  }
+}
+
 TEST(Filter, an_escaped_letter_does_not_extend_a_secret_over_a_quote) {
   EXPECT_EQ(masked({.mask = R"(clé=(?P<secret>[^"]+))"}, R"(["\"cl\u00e9=x\" y"])"), R"(["\"cl\u00e9=***\" y"])");
 }

@@ -40,8 +40,10 @@ class MaskSearch {
     join_overlaps(secrets_);
     state_.budget.left += share;
     if (first) search_line(std::max(from, first->begin));
-    if (hidden && (views_.strings().empty() || has_escaped_key())) search_levels();
-    for (size_t level = 0; hidden && level < views_.levels().size(); ++level) search_with_escaped_quotes(level);
+    const bool whole_levels = hidden && (views_.strings().empty() || has_escaped_key());
+    if (whole_levels) search_levels();
+    for (size_t level = 0; hidden && level < views_.levels().size(); ++level)
+      search_with_escaped_quotes(level, whole_levels);
     join_overlaps(secrets_);
     return std::move(secrets_);
   }
@@ -209,14 +211,12 @@ class MaskSearch {
     }
   }
 
-  /// In {"cl\u00e9":"a\"b"}, the source of a level hides the key, and in the level the value ends after "a". So this
-  /// searches a form between the two, in which only quotes and backslashes have escapes.
-  void search_with_escaped_quotes(size_t level) {
-    const ByteView source = level == 0 ? line_ : views_.levels()[level - 1].text();
-    if (!source.contains("\\u") && !source.contains("\\/")) return;
+  /// For patterns that span a key and its value. In {"k":"\u00e9\"b"}, the source of a level hides the letter, and in
+  /// the level the value ends before "b". So this searches a form between the two.
+  void search_with_escaped_quotes(size_t level, bool level_searched) {
     const Unescaped& plain = views_.levels()[level];
-    const Unescaped quoted(source, std::pmr::new_delete_resource(), R"("\)");
-    if (!quoted.has_escapes() || quoted.text().size() == plain.text().size()) return;
+    const Unescaped& quoted = views_.with_escaped_quotes()[level];
+    if (!quoted.has_escapes() || (level_searched && quoted.text().size() == plain.text().size())) return;
     search(quoted.text(), {0, quoted.text().size()}, level_replacement(), [&](Extent found) {
       const Extent in_source = quoted.to_source(found);
       Extent part{plain.from_source(in_source.begin), plain.from_source(in_source.end)};
@@ -256,6 +256,12 @@ LineViews::LineViews(ByteView line, const FilterClues& clues)
     found_ |= clues.set.scan(next.text().substr(escaped.begin - before, before + escaped.size() + ClueSet::kWidth - 1));
     levels_.push_back(std::move(next));
   }
+}
+
+const std::pmr::vector<Unescaped>& LineViews::with_escaped_quotes() {
+  for (size_t level = quoted_.size(); level < levels_.size(); ++level)
+    quoted_.emplace_back(level == 0 ? line_ : levels_[level - 1].text(), &memory_, R"("\)");
+  return quoted_;
 }
 
 Extent LineViews::in_line(size_t level, Extent part) const {

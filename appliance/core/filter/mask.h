@@ -43,6 +43,8 @@ class LineViews {
   ByteView line() const { return line_; }
   /// Each level is the one before it without its escapes. Empty if the line has none.
   const std::pmr::vector<Unescaped>& levels() const { return levels_; }
+  /// Returns a form of each level in which quotes and backslashes have kept their escapes.
+  const std::pmr::vector<Unescaped>& with_escaped_quotes();
   /// Returns the place in the line of a part of a level.
   Extent in_line(size_t level, Extent part) const;
   bool may_have_base64() const { return may_have_base64_; }
@@ -55,6 +57,7 @@ class LineViews {
   std::array<std::byte, 2048> buffer_;  // usual lines need no allocation
   std::pmr::monotonic_buffer_resource memory_{buffer_.data(), buffer_.size(), std::pmr::new_delete_resource()};
   std::pmr::vector<Unescaped> levels_{&memory_};
+  std::pmr::vector<Unescaped> quoted_{&memory_};
   ClueSet::Buckets found_;
   bool may_have_base64_;
   std::optional<std::vector<Extent>> strings_;
