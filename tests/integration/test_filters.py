@@ -218,7 +218,7 @@ def test_config_check_notes_a_pattern_that_misses_non_ascii_text(net):
     node = net.node("gw", agent={}, receiver={"link": None}, routes=routes("files", filter=[{"mask": "(?i)schlüssel=.*"}]))
     done = node.command("config", "check", "--deny-warnings", str(node.config_path))
     assert done.returncode == 0
-    assert "`mask` can miss non-ASCII text" in done.stdout + done.stderr and "write (ä|Ä)" in done.stdout + done.stderr
+    assert "`mask` can match non-ASCII text wrongly" in done.stdout + done.stderr and "(ä|Ä)" in done.stdout + done.stderr
 
 
 def test_a_filter_without_an_effect_is_refused(net):

@@ -3,6 +3,8 @@
 #include <re2/re2.h>
 
 #include <algorithm>
+#include <iterator>
+#include <ranges>
 #include <string>
 #include <vector>
 
@@ -23,19 +25,42 @@ bool is_repetition(const Token& token) {
   return !token.atom && ByteView("*+?{").contains(token.text.front());
 }
 
-bool ignores_case(const Token& token) {
-  static const RE2 kFlags(R"(\(\?[msU]*i.*)");
-  return !token.atom && RE2::FullMatch(token.text, kFlags);
+/// `tokens` are those on one side of a place, from the nearest on. Returns true if a non-ASCII literal can be next to
+/// it.
+bool can_begin_with_non_ascii(std::ranges::range auto tokens) {
+  int depth = 0;
+  bool first = true;  // in its alternative
+  for (const Token& token : tokens) {
+    if (first && is_non_ascii_literal(token)) return true;
+    depth += token.nesting();  // negative in reverse order
+    if (depth == 0) return false;
+    first = !token.atom && (first || token.text == "|");
+  }
+  return false;
 }
 
-/// Returns true if the pattern has a non-ASCII letter, but not its other case.
-bool lacks_other_case(ByteView pattern) {
+/// Returns the atoms to which the flag i applies.
+std::string caseless_atoms(const std::vector<Token>& tokens) {
+  std::string atoms;
+  std::vector<bool> caseless{false};  // for each open group
+  for (const Token& token : tokens) {
+    if (token.atom && caseless.back()) atoms += token.text;
+    if (token.nesting() > 0) caseless.push_back(caseless.back());
+    if (token.nesting() < 0) caseless.pop_back();
+    const bool has_flags = !token.atom && token.text.starts_with("(?") && !token.text.ends_with('>');
+    if (has_flags && token.text.contains('i')) caseless.back() = token.text.find('i') < token.text.find('-');
+  }
+  return atoms;
+}
+
+/// Returns true if a text has a non-ASCII letter, but not its other case.
+bool lacks_other_case(ByteView text) {
   // German has no capital ß in practice.
   static const RE2 kLetter(R"(([^\x00-\x7fß\P{Lu}]|[^\x00-\x7fß\P{Ll}]))");
-  const re2::StringPiece whole(pattern.data(), pattern.size());
+  const re2::StringPiece whole(text.data(), text.size());
   std::string letter;
   for (re2::StringPiece rest = whole; RE2::FindAndConsume(&rest, kLetter, &letter);) {
-    std::string others(pattern);
+    std::string others(text);
     RE2::GlobalReplace(&others, letter, "");
     if (!RE2::PartialMatch(others, "(?i)" + letter)) return true;
   }
@@ -46,23 +71,21 @@ bool lacks_other_case(ByteView pattern) {
 
 std::optional<NonAsciiPitfall> non_ascii_pitfall(ByteView pattern) {
   const std::vector<Token> tokens = tokens_of(pattern);
-  for (size_t i = 0; i < tokens.size(); ++i) {
-    const Token& token = tokens[i];
-    const bool is_class = token.atom && token.text.starts_with('[');
-    const bool follows_literal = i > 0 && is_non_ascii_literal(tokens[i - 1]);
-    const bool precedes_literal = i + 1 < tokens.size() && is_non_ascii_literal(tokens[i + 1]);
-    if (is_class && has_non_ascii(token.text))
-      return {{"a class matches one byte, not a whole character", "instead of [äö], write (ä|ö)"}};
-    if (token.text.contains("\\p") && !token.text.contains("\\\\p"))
+  for (auto token = tokens.begin(); token != tokens.end(); ++token) {
+    const std::ranges::subrange before(std::make_reverse_iterator(token), tokens.rend());
+    const std::ranges::subrange after(token + 1, tokens.end());
+    if (token->atom && token->text.starts_with('[') && has_non_ascii(token->text))
+      return {{"a class matches one byte, not a whole character",
+               R"(list the characters as in (ä|ö), or include all of them with \x80-\xff)"}};
+    if (token->text.contains("\\p") && !token->text.contains("\\\\p"))
       return {{"\\p matches one byte, not a whole character", R"(instead of \p{L}+, write [\w\x80-\xff]+)"}};
-    if (follows_literal && is_repetition(token))
+    if (is_repetition(*token) && !before.empty() && is_non_ascii_literal(before.front()))
       return {{"a repetition applies only to the last byte of a character", "instead of ä?, write (ä)?"}};
-    if (token.text == "\\b" && (follows_literal || precedes_literal))
-      return {{"\\b knows only ASCII letters", R"(instead of \büber, write (^|\s)über)"}};
+    if (token->text == "\\b" && (can_begin_with_non_ascii(before) || can_begin_with_non_ascii(after)))
+      return {{"\\b knows only ASCII letters", R"(omit it, or write (^|$|[^\w\x80-\xff]))"}};
   }
-  const auto flag = std::ranges::find_if(tokens, ignores_case);
-  if (flag != tokens.end() && lacks_other_case(pattern.substr(flag->end)))
-    return {{"(?i) knows only ASCII letters", "instead of (?i)ä, write (ä|Ä)"}};
+  if (lacks_other_case(caseless_atoms(tokens)))
+    return {{"(?i) knows only ASCII letters", "write each other letter as in (ä|Ä)"}};
   return std::nullopt;
 }
 

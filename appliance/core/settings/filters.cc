@@ -22,7 +22,8 @@ Key<filter::Rule> replace_key() {
 void note_non_ascii(const filter::Rule& rule, const At& row, Diagnostics& out) {
   for (const auto& [key, pattern] : {std::pair("keep", &rule.keep), {"drop", &rule.drop}, {"mask", &rule.mask}})
     if (const auto pitfall = filter::non_ascii_pitfall(*pattern))
-      out.note(row.place(key), "`" + std::string(key) + "` can miss non-ASCII text: " + std::string(pitfall->cause),
+      out.note(row.place(key),
+               "`" + std::string(key) + "` can match non-ASCII text wrongly: " + std::string(pitfall->cause),
                std::string(pitfall->remedy));
 }
 
