@@ -8,6 +8,7 @@ import subprocess
 import pytest
 
 from harness import clickhouse
+from harness.appending import append, text_of, wait_lines
 from harness.machines import site  # noqa: F401
 from harness.pki import Authority
 from harness.recipes import DOCS, Recipe
@@ -83,6 +84,15 @@ def test_the_redaction_example_hides_secrets_and_drops_only_health_checks(site, 
     gw.run("cat lines > /var/spool/posthouse/clicks.log")
     wait_for_output(gw, "posthouse events read clicks", "end")
     assert received(gw, "clicks") == sorted(line.replace("hunter2", "***") for line in kept)
+
+
+def test_the_pattern_for_json_fields_redacts_truncated_lines(net):
+    pattern = re.search("`mask = '(\"password\".*?)'`", (DOCS / "redaction.md").read_text())[1]
+    node = net.node("gw", agent={}, receiver={"link": None}, routes=[{"name": "all", "to": ["files"], "filter": [{"mask": pattern}]}])
+    forms = ['{"password": "%s", "user": "a"}', '{"password":"%s']
+    secrets = ["hunter2", r'hunter\"2', r"J\u00f6rg"]
+    append(node.start().source_dir / "a.log", text_of([form % secret for form in forms for secret in secrets]))
+    assert wait_lines(node, "a", 6) == [form % "***" for form in forms for _ in secrets]
 
 
 def test_an_edge_sends_lines_and_messages_to_a_datacenter(site, recipe):
