@@ -105,7 +105,7 @@ def write_old_files(root):
 
 
 def lint(root, *arguments, **variables):
-    variables = os.environ | {"XDG_CACHE_HOME": str(root / "build/cache")} | variables
+    variables = os.environ | {"XDG_CACHE_HOME": str(root / "build/cache"), "PH_LINT_BASE": ""} | variables
     done = subprocess.run([sys.executable, "tools/lint", *arguments], cwd=root, env=variables, capture_output=True, text=True)
     assert done.returncode == 1 and not done.stderr, done.stdout + done.stderr
     return [line for line in done.stdout.splitlines() if not line.startswith(("note: ", "lint: "))]
