@@ -221,6 +221,13 @@ def test_config_check_notes_a_pattern_that_misses_non_ascii_text(net):
     assert "`mask` can match non-ASCII text wrongly" in done.stdout + done.stderr and "(ä|Ä)" in done.stdout + done.stderr
 
 
+@pytest.mark.parametrize("drop, warns", [("noise", False), ("noise|", True)])
+def test_config_check_judges_drop_without_the_keep_of_its_filter(net, drop, warns):
+    node = net.node("gw", agent={}, receiver={"link": None}, routes=routes("files", filter=[{"keep": "ERROR", "drop": drop}]))
+    done = node.command("config", "check", str(node.config_path))
+    assert done.returncode == 0 and ("may drop every event" in done.stdout + done.stderr) == warns
+
+
 def test_a_filter_without_an_effect_is_refused(net):
     node = net.receiver(routes=routes("files"))
     done = node.command("config", "check", str(node.config_path))

@@ -58,7 +58,9 @@ void check_filters(const Settings& settings, const Route& route, const At& at, D
     const filter::Rule& rule = route.filters[i];
     const At row = at.row("filter", i);
     const auto made = filter::Filter::make({rule});
-    const auto drops = [&made](ByteView line) { return (*made)->apply(line).dropped_by.has_value(); };
+    const auto drops = [&rule](ByteView line) {  // without the rule's `keep`, which also drops most texts
+      return filter::Filter::make({{.drop = rule.drop}}).value()->apply(line).dropped_by.has_value();
+    };
     if (!made)
       out.error(row.place(!rule.mask.empty()   ? "mask"
                           : !rule.drop.empty() ? "drop"
