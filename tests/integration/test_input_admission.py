@@ -147,20 +147,13 @@ def test_anchored_masks_match_the_text_of_syslog(net, form, head):
             for line in stored(node, "in", len(TEXTS))] == list(TEXTS.values())
 
 
-@pytest.mark.parametrize("form", ["raw", "json", "otlp"])
-def test_keep_matches_the_text_of_syslog_and_otlp_like_a_line(net, form):
-    routes = [{"name": "all", "to": ["files"], "filter": [{"keep": r'^Störung|"level": "error"|C:\\temp$'}]}]
-    head, wanted = "<13>1 - gw app - - - ", ["Störung x", '{"level": "error"}', r"in C:\temp", r"St\u00f6rung"]
-    texts = ["keine Störung", '{"level": "info"}', *wanted]
-    if form == "otlp":
-        node = input_node(net, "otlp", routes=routes).start()
-        assert post(node, "/v1/logs", logs({"scopeLogs": [{"logRecords": list(map(record, texts))}]}), JSON).status == 200
-    else:
-        node = input_node(net, "syslog", routes=routes, format=form).start()
-        with connect(node) as sender:
-            sender.sendall("".join(f"{head}{text}\n" for text in texts).encode())
-    assert [line.decode().removeprefix(head) if form == "raw" else json.loads(line)["body" if form == "otlp" else "message"]
-            for line in stored(node, "in", len(texts))] == wanted
+@pytest.mark.parametrize("pattern", ['"body":"ERROR', "^[^@]*$"])
+def test_keep_judges_the_whole_otlp_record_as_in_release_020(net, pattern):
+    node = input_node(net, "otlp", routes=[{"name": "all", "to": ["files"], "filter": [{"keep": pattern}]}]).start()
+    attributes = [{"key": "level", "value": {"stringValue": "ERROR"}}]
+    records = [{**record(text), "attributes": attributes} for text in ("INFO from a@b", "ERROR x")]
+    assert post(node, "/v1/logs", logs({"scopeLogs": [{"logRecords": records}]}), JSON).status == 200
+    assert bodies(stored(node, "in", 2)) == ["ERROR x"]
 
 
 def test_anchors_do_not_match_the_strings_of_other_json(net):

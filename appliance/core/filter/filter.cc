@@ -51,21 +51,11 @@ class Filter::Pass {
     const ByteView text = event_.of(line_);
     if (!found_) found_ = step.clues->set.scan(text);
     if ((*found_ & step.buckets) != 0 && search(step.pattern, text)) return true;
-    // `drop` searches no further forms, because an existing configuration would then drop more events.
-    return step.action == Action::keep && search_decoded(step.pattern, text);
-  }
-
-  /// For `keep`: the header of a syslog message, or the JSON around an OTLP body, must not hide the sender's text from
-  /// a pattern with an anchor or a quote.
-  bool matches_text(const Step& step, const LineForm& form) {
-    return std::ranges::any_of(form.texts, [&](const LineForm::Text& one) {
-      const Extent part{std::max(one.source.begin, form.event.begin), std::min(one.source.end, form.event.end)};
-      if (part.begin >= part.end) return false;
-      ByteView text = part.of(form.original);
-      std::optional<Unescaped> plain;
-      if (one.in_json && text.contains('\\')) text = plain.emplace(text).text();
-      return search(step.pattern, text) || search_decoded(step.pattern, text);
-    });
+    // The sender's JSON library must not decide whether an event survives. `drop` does not decode, because an existing
+    // configuration would then drop more events.
+    if (step.action != Action::keep) return false;
+    const auto decoded = without_optional_escapes(text);
+    return decoded && search(step.pattern, *decoded);
   }
 
   void mask(const Step& step) {
@@ -134,12 +124,6 @@ class Filter::Pass {
     if (!pattern.prefilter.may_match(text)) return false;
     state_.budget.scanned += text.size();
     return pattern.whole.Match({text.data(), text.size()}, 0, text.size(), RE2::UNANCHORED, nullptr, 0);
-  }
-
-  /// The sender's JSON library must not decide whether an event survives.
-  bool search_decoded(const Pattern& pattern, ByteView text) {
-    const auto decoded = without_optional_escapes(text);
-    return decoded && search(pattern, *decoded);
   }
 
   void add_from_intact(const Step& step, uint64_t share, std::vector<Secret>& secrets) {
@@ -239,25 +223,19 @@ Filter::Outcome Filter::apply(LineForm& form) const {
   Pass original(form.original, form.event, &in_original), line(form.line, {0, form.line.size()}, &in_line);
   if (form.base64.size() > 0) line.skip_last_base64();
   const bool differs = form.line != form.original;
-  const auto matches = [&](const Step& step) {
-    return original.matches(step) || (differs && line.matches(step)) ||
-           (step.action == Action::keep && original.matches_text(step, form));
-  };
   Outcome out;
   for (const auto& step : steps_) {
     if (step->action == Action::mask) {
       original.mask(*step);
       if (differs) line.mask(*step);
-    } else if (!out.dropped_by && step->drops(matches(*step))) {
+    } else if (!out.dropped_by && step->drops(original.matches(*step) || (differs && line.matches(*step)))) {
       out.dropped_by = step->rule;
       if (form.event.end == form.original.size()) break;  // otherwise the next piece needs the secrets of this one
     }
   }
   const bool original_overrun = original.finish().overrun, line_overrun = line.finish().overrun;
-  const bool anchored_mask = !steps_.empty() && steps_.front()->clues->anchored_mask;
-  form.texts_searched =
-      anchored_mask || std::ranges::any_of(steps_, [](const auto& step) { return step->action == Action::keep; });
-  const Outcome texts = anchored_mask ? Pass::mask_texts(*this, form) : Outcome{};
+  form.texts_searched = !steps_.empty() && steps_.front()->clues->anchored_mask;
+  const Outcome texts = form.texts_searched ? Pass::mask_texts(*this, form) : Outcome{};
   out.scanned_bytes = original.scanned() + line.scanned() + texts.scanned_bytes;
   form.removed.insert(form.removed.end(), in_original.begin(), in_original.end());
   join_overlaps(form.removed);

@@ -36,7 +36,7 @@ class Filter {
   /// If masks have made an event longer by this number of bytes, further replacements are cut to the size of their
   /// match.
   static constexpr size_t kGrowthMax = 32UL * 1024;
-  /// Each rule may scan an event this number of times, and `keep` also scans its other forms. All rules share a
+  /// Each rule may scan an event this number of times, and `keep` also scans its decoded form. All rules share a
   /// reserve for patterns with dense matches.
   static constexpr uint64_t kScansPerRule = 32;
   static constexpr uint64_t kScansReserve = 64;

@@ -21,7 +21,7 @@ struct LineForm {
     Escape escape = nullptr;
   };
 
-  /// Bytes of `original` that the sender wrote as a text of their own. `keep` and masks also search it alone.
+  /// Bytes of `original` that the sender wrote as a text of their own. Anchors of masks also match at its ends.
   struct Text {
     Extent source;
     bool in_json = false;  // it has the escapes of a JSON string
@@ -49,7 +49,7 @@ struct LineForm {
   std::vector<Secret> removed;
 };
 
-/// Returns false if no rule has `keep` or an anchored mask, so that the caller need not find the texts.
+/// Returns false if no mask has an anchor, so that the caller need not find the texts.
 bool searches_texts(const Filter& filter);
 
 /// Returns the line without `form.removed` and without its own secrets. Adds the latter to `form.removed`.
