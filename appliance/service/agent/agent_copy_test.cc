@@ -170,6 +170,46 @@ TEST(AgentCopy, what_was_in_flight_when_it_was_copied_and_cut_away_while_down_is
   }
 }
 
+/// Kills the agent with lines in flight. The next start has the copy made before its file operation `copy_at`, and the
+/// log truncated before `truncate_at`. Returns false if the start has fewer operations.
+bool run_rotation_during_start(int copy_at, int truncate_at) {
+  SCOPED_TRACE("copy at " + std::to_string(copy_at) + ", truncation at " + std::to_string(truncate_at));
+  Tailing b;
+  b.append("a.log", numbered("L", 0, 100));
+  b.start();
+  b.pass(2s);
+  b.append("a.log", numbered("L", 100, 1));
+  b.notice();
+  EXPECT_TRUE(b.puller().pull());
+  b.puller().deliver();
+  b.pass(2s, false);
+  b.kill();
+  b.append("a.log", numbered("L", 101, 3));
+  int operations = 0;
+  b.files.fault = [&](test::FileOp, const std::string&) -> std::optional<Error> {
+    const int now = operations++;
+    if (now == copy_at) b.append("a.log.1", numbered("L", 0, 104));
+    if (now == truncate_at) b.files.shrink(b.at("a.log"), 0);
+    return {};
+  };
+  b.start();
+  b.files.fault = nullptr;
+  if (operations <= truncate_at) return false;
+  b.pass(15s);
+  b.append("a.log", numbered("L", 104, 1));
+  b.pass(2s);
+  EXPECT_EQ(sorted(b.far().lines), lines_of("a", numbered("L", 0, 105)));
+  EXPECT_EQ(b.puller().source.counters().dropped_bytes, 0u);
+  return true;
+}
+
+TEST(AgentCopy, a_rotation_at_any_moment_of_a_start_repeats_no_line) {
+  int copy_at = 0;
+  for (; run_rotation_during_start(copy_at, copy_at); ++copy_at)
+    for (int truncate_at = copy_at + 1; run_rotation_during_start(copy_at, truncate_at);) ++truncate_at;
+  EXPECT_GT(copy_at, 10);
+}
+
 /// Rotated twice while the agent is down, a file's bytes are in no copy any more.
 TEST(AgentCopy, bytes_that_a_receiver_has_are_not_dropped_with_their_file) {
   for (const bool killed : {false, true}) {

@@ -20,6 +20,7 @@ namespace {
 
 constexpr size_t kTreeDirectoriesMax = 50'000;                // more: reported, and not entered
 constexpr auto kWrittenBackAfter = std::chrono::minutes(10);  // by the kernel
+constexpr int kListingsAtStartMax = 4;                        // each can find another truncation
 
 }  // namespace
 
@@ -93,6 +94,14 @@ Result<> Scanner::load() {
   PH_TRY(starts_.load());
   PH_TRY(scan_all());
   starts_.end_first_scan();
+  // A file can be copied and truncated after its directory was listed. Such a copy must be found before the agent runs:
+  // later it gets a new stream, in which receivers do not recognize the lines that were in flight.
+  for (int i = 0; i < kListingsAtStartMax && !around_.empty(); ++i) {
+    added_.merge(std::exchange(around_, {}));
+    scan_added();
+    create_fresh();
+    find_what_was_in_flight();
+  }
   parts_.table->each([this](Generation& g) { read_copy_instead(parts_, g); });
   return {};
 }
