@@ -374,6 +374,19 @@ TEST(AgentCopy, unread_bytes_of_a_backlog_are_dropped_to_the_byte) {
   EXPECT_EQ(b.agent->stats().dropped_bytes, 1100 * 8 - handed);
 }
 
+TEST(AgentCopy, a_loss_is_stored_at_once) {
+  Tailing b;
+  b.append("a.log", numbered("L", 0, 100));
+  b.start();
+  b.pass(2s, false);
+  b.files.shrink(b.at("a.log"), 0);
+  b.notice();
+  ASSERT_EQ(b.agent->stats().dropped_bytes, 800u);
+  b.restart();
+  EXPECT_EQ(b.puller().source.counters().dropped_bytes, 800u);
+  EXPECT_EQ(b.agent->stats().dropped_bytes, 0u) << "this run has not counted it again";
+}
+
 TEST(AgentCopy, a_file_with_two_names_keeps_its_own) {
   Tailing b;
   b.append("a.log", numbered("L", 0, 10));

@@ -313,8 +313,11 @@ void AgentSource::count(const CounterRecord& more, const Cursor* unread_by) {
   if (unread_by) counts_.vanished(*unread_by, more.dropped_bytes, 0);
   counted_.maybe_duplicate += more.maybe_duplicate;
   counted_.dropped_bytes += more.dropped_bytes;
-  if (more.dropped_bytes > 0) parts_.ledger->touch_loss(*this);
   parts_.ledger->touch(*this);
+  if (more.dropped_bytes == 0) return;
+  parts_.ledger->touch_loss(*this);
+  // A loss is stored before its alarm can be resolved. Otherwise a crash would count and report it a second time.
+  if (parts_.running) parts_.ledger->when_durable([] {});  // a start writes anyway
 }
 
 void AgentSource::renew(StreamId stream) {

@@ -89,6 +89,7 @@ class LogQueue {
   const LateDelivery& late() const { return late_; }
 
   uint64_t settled() const { return entry_.settled; }
+  uint64_t dropped_damaged() const { return entry_.dropped_damaged; }
   port::TargetCounters counters() const;
 
   // --- settled records that stay until their far acknowledgement

@@ -176,10 +176,12 @@ bool LogSource::move(StreamId stream, uint64_t settled) {
 
 void LogSource::advanced(StreamId stream, uint64_t settled, uint64_t, uint64_t duplicates) {
   PH_ASSERT(!local_, "a source is moved in one way");
+  const uint64_t damaged = queue_.dropped_damaged();
   if (!move(stream, settled)) return;
   queue_.count_duplicates(duplicates);
   if (!options_.wants_far) far_advanced(stream, settled);  // a later ack = "far" must not wait for these events
-  changed(Write::later);
+  // A loss is stored before its alarm can be resolved. Otherwise a crash would count and report it a second time.
+  changed(queue_.dropped_damaged() > damaged ? Write::now : Write::later);
 }
 
 port::WriteBatch LogSource::advance_entries(StreamId stream, uint64_t settled, uint64_t) {

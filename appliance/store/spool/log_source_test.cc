@@ -240,6 +240,8 @@ TEST_F(LogSourceTest, a_damaged_record_is_a_gap_and_counts_as_dropped_when_it_is
   EXPECT_EQ(c.delivered, 29u);
   balanced();
   EXPECT_EQ(log->stats().quarantined, 1u);
+  power_cut();
+  EXPECT_EQ(source().counters().dropped_damaged, 1u) << "a loss is stored at once";
 }
 
 TEST_F(LogSourceTest, renew_begins_again_at_settled_under_a_new_durable_id) {
