@@ -225,7 +225,7 @@ class Receiver {
     std::function<void()> after;  // not EVENTS: a task that waits for the writes before it
   };
   struct Held {
-    uint32_t epoch = 0;
+    uint64_t serial = 0;  // unique as in StreamSessions, because epochs begin again with each RESUME
     bool said = false;
   };
   link::StreamKey key(StreamId stream) const;

@@ -284,12 +284,12 @@ void Receiver::hold_something() {
 
 void Receiver::hold(const link::StreamKey& k) {
   if (held_.contains(k)) return;
-  ++world_.outcome.holds;
-  uint32_t epoch = ++epochs_[k];
-  held_[k] = {epoch, false};
-  auto say = [this, k, epoch] {
+  const uint64_t serial = ++world_.outcome.holds;
+  ++epochs_[k];
+  held_[k] = {serial, false};
+  auto say = [this, k, serial] {
     auto held = held_.find(k);
-    if (held == held_.end() || held->second.epoch != epoch || held->second.said) return;
+    if (held == held_.end() || held->second.serial != serial || held->second.said) return;
     held->second.said = true;
     if (auto c = owners_[k].lock()) send(*c, link::Hold{k.stream, "full"});
     later(world_.some(3s), [this, k] { release(k); });
