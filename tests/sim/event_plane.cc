@@ -432,7 +432,7 @@ std::vector<std::string> EventPlane::run() {
   if (shape_.disk_faults) world_.after(1s, nullptr, [this] { failing_disk(); });
   loading_ = true;
   if (shape_.reloads)
-    world_.after(1s, nullptr, [this] {
+    world_.after(2s, nullptr, [this] {                          // when all nodes have started
       for (const auto& [name, node] : nodes()) node->reload();  // the later ones are drawn, and may miss a node
       reload();
     });
