@@ -174,7 +174,7 @@ def chaos(options):
 
 def parse_arguments():
     parser = argparse.ArgumentParser(prog="tools/dev cluster", description=__doc__)
-    add = parser.add_subparsers(dest="verb", required=True, metavar="VERB").add_parser
+    add = parser.add_subparsers(dest="verb", required=True, metavar="COMMAND").add_parser
     verb = add("up", help="start the cores a, b and c in the background")
     verb.add_argument("--nodes", type=int, default=3, choices=range(2, 10), help="number of cores")
     kind = verb.add_mutually_exclusive_group()

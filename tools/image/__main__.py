@@ -82,7 +82,7 @@ def verb_test(options):
 def main():
     parser = argparse.ArgumentParser(prog="tools/dev image", description=__doc__,
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
-    verbs = parser.add_subparsers(required=True, metavar="VERB")
+    verbs = parser.add_subparsers(required=True, metavar="COMMAND")
 
     verb = verbs.add_parser("build")
     verb.add_argument("--arch", choices=sorted(roots.DEBIAN), default="x86-64")
