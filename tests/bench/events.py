@@ -99,7 +99,7 @@ def main():
     options.add_argument("--runs", type=int, default=5)
     options.add_argument("--preset", default="release")
     options.add_argument("--program", type=beside.program, help="instead of the preset's posthouse")
-    options.add_argument("--peer", metavar="LSD", type=lsd_daemon.named, help="beside this LSD binary (tests/harness/lsd_daemon.py): what both do "
+    options.add_argument("--peer", metavar="LSD", type=lsd_daemon.named, help="compare with this LSD binary (tests/harness/lsd_daemon.py): what both do "
                          "with one category, with eight, at a steady rate, and idle")
     options.add_argument("--idle", type=int, default=2000, help="categories of the idle row of --peer")
     beside.add_option(options)
