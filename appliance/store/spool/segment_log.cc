@@ -4,6 +4,7 @@
 
 #include "base/coding.h"
 #include "base/log.h"
+#include "port/displaced_file.h"
 #include "store/commit/deferred_syncs.h"
 #include "store/spool/cleanup.h"
 #include "store/spool/segment_log_impl.h"
@@ -18,6 +19,11 @@ uint64_t bytes_of(const auto& records) {
   uint64_t bytes = 0;
   for (const auto& p : records) bytes += p.block.size();
   return bytes;
+}
+
+std::unexpected<Error> directory_gone(const SegmentLogOptions& options) {
+  return fail(port::file_errors::failed,
+              options.directory + ": the directory is gone; is its file system mounted? If it is, restart the node");
 }
 
 void prune_damaged(const SegmentLogOptions& options, port::Files& files, port::KeyedStore& store) {
@@ -145,9 +151,17 @@ Result<LogImpl::Part*> LogImpl::part_for(Group& group, const Pending& record) {
   };
   if (!group.parts.empty() && fits(group.parts.back().end)) return &group.parts.back();
   if (!group.parts.empty()) PH_TRY(finish(group.parts.back()));
-  const bool first = group.parts.empty();
+  bool appends = group.parts.empty() && group.active && fits(group.end.offset);
+  if (appends && port::is_displaced(files_, path(group.end.segment), *group.active, group.end.offset)) {
+    log_warn("spool_segment_vanished", {{"spool", options_.name}, {"segment", segment_name(group.end.segment)}});
+    appends = false;
+  }
+  if (!appends) {  // the next mount would hide a segment in an empty mount point
+    PH_ASSIGN(const auto directory, files_.stat(options_.directory));
+    if (!directory || directory->device != directory_.device) return directory_gone(options_);
+  }
   Part& part = group.parts.emplace_back();
-  if (first && group.active && fits(group.end.offset)) {
+  if (appends) {
     part.segment = group.end.segment;
     part.offset = part.end = group.end.offset;
     part.file = group.active;
@@ -302,7 +316,7 @@ void LogImpl::readable(uint64_t segment, uint64_t position) {
 Result<> LogImpl::check_directory() {
   PH_ASSIGN(auto found, files_.stat(options_.directory));
   if (found && found->device == directory_.device && found->inode == directory_.inode) return {};
-  return fail(port::file_errors::failed, options_.directory + ": the directory is gone; is its file system mounted?");
+  return directory_gone(options_);
 }
 
 void LogImpl::seal() {
