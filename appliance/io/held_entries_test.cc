@@ -78,6 +78,24 @@ TEST_F(HeldStore, readers_and_the_next_process_see_each_batch) {
   }
 }
 
+TEST_F(HeldStore, a_journal_that_is_deleted_under_the_store_costs_no_entry) {
+  for (const bool synced : {true, false}) {
+    write(true);
+    write(synced);
+    std::filesystem::remove_all(data.path() + "/store.journal");
+    write(true);
+    lose_leveldb_logs();
+    ASSERT_TRUE(rows() == model) << synced;
+  }
+}
+
+TEST_F(HeldStore, an_emptied_store_refuses_writes_and_is_not_created_again) {
+  write(true);
+  for (const std::string& path : paths("/store", "")) std::filesystem::remove_all(path);
+  for (int attempt = 0; attempt < 2; ++attempt) EXPECT_FALSE(store->write({}, true));
+  EXPECT_TRUE(paths("/store", "").empty());
+}
+
 TEST_F(HeldStore, a_power_cut_may_lose_an_unsynced_page_and_keep_later_ones) {
   write(true);
   std::vector<Rows> history;

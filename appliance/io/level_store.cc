@@ -86,6 +86,12 @@ Result<> check_not_beheaded(const std::string& directory) {
   return {};
 }
 
+/// Returns true if an open store was deleted, moved or unmounted. LevelDB goes on writing to its descriptors.
+bool store_is_gone(const std::string& directory) {
+  const auto current = PosixFiles().stat(directory + "/CURRENT");
+  return current && !*current;
+}
+
 }  // namespace
 
 LevelStore::LevelStore(std::string directory)
@@ -300,6 +306,10 @@ Result<> LevelStore::open_database() {
 }
 
 Result<> LevelStore::reopen() {
+  // A new store would lack the records to which the running node refers.
+  if (store_is_gone(directory_))
+    return fail(store_errors::failed,
+                directory_ + ": the store is gone; is its file system mounted? If it is, restart the node");
   PosixFiles files;
   auto space = files.space(directory_);
   if (!space || space->available < kRoomToReopen)
@@ -395,6 +405,10 @@ void LevelStore::compact(ByteView prefix, const std::atomic<bool>& stop) {
 
 Result<> LevelStore::write(const port::WriteBatch& batch, bool synced) {
   std::lock_guard writer(writing_);
+  if (synced && !write_failed_ && (store_is_gone(directory_) || journal_.is_displaced())) {
+    write_failed_ = true;
+    held_number_ = number_ + 1;  // only the journal had the held entries, so reopen() has to write them
+  }
   Result<> written = write_failed_ ? reopen() : Result<>();
   if (written) written = write_numbered(batch, synced);
   std::lock_guard lock(findings_mutex_);

@@ -6,6 +6,7 @@
 #include "base/log.h"
 #include "io/level_store.h"
 #include "io/random_seed.h"
+#include "port/displaced_file.h"
 
 namespace ph::io {
 namespace {
@@ -329,6 +330,10 @@ Result<> StoreJournal::append(uint64_t number, const port::WriteBatch& batch, bo
 Result<> StoreJournal::sync() {
   last_synced_bytes_ = std::exchange(unsynced_bytes_, 0);
   return file_->sync();
+}
+
+bool StoreJournal::is_displaced() {
+  return file_ && port::is_displaced(files_, path_of(segments_.back()), *file_, size_);
 }
 
 bool StoreJournal::drop_oldest() {

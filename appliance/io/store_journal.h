@@ -88,6 +88,8 @@ class StoreJournal {
   void drop_older();
   /// Everything appended is durable.
   Result<> sync();
+  /// Returns true if another program has deleted, moved or truncated the file that is written to.
+  bool is_displaced();
 
  private:
   struct Segment {
