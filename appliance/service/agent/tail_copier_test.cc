@@ -65,6 +65,19 @@ TEST(TailCopier, copies_stay_until_the_far_acknowledgement) {
   EXPECT_EQ(b.agent->stats().generations, 0U);
 }
 
+TEST(TailCopier, a_deleted_copy_costs_no_later_line) {
+  TailBench b;
+  b.start();
+  b.lag("one\n");
+  b.files.unlink(b.copies().at(0)).value();
+  b.lag("two\n");
+  b.lose_file();
+  b.start();
+  b.pass(8s);
+  EXPECT_EQ(b.far().lines, lines_of("x", "two\n"));
+  EXPECT_EQ(b.dropped_bytes(), 4U);
+}
+
 TEST(TailCopier, each_damaged_byte_costs_only_counted_lines) {
   for (size_t at = 0, size = 1; at < size; ++at) {
     for (const bool torn : {false, true}) {

@@ -146,6 +146,11 @@ Result<> TailCopyFiles::append(Generation& g, const CopyFrame& frame) {
   TailCopy& copy = g.copied;
   PH_ASSERT(frame.block.first >= copy.end(), "the frames of a copy ascend");
   const std::string bytes = encode(frame);
+  if (copy.exists() && copy.appendable) {
+    // If another program has deleted or emptied the part, the frame would lie behind a hole that readers cannot pass.
+    const auto last = files_.stat(path(g.id, copy.parts.back().first));
+    if (last && (!*last || (*last)->size < copy.parts.back().bytes)) copy.appendable = false;
+  }
   const bool fresh = copy.parts.empty() || !copy.appendable || copy.parts.back().bytes >= kCopyPartBytes;
   const TailCopy::Part part = fresh ? TailCopy::Part{frame.block.first} : copy.parts.back();
   const uint64_t growth = in_pages(part.bytes + bytes.size()) - in_pages(part.bytes);

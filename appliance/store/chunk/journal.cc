@@ -7,6 +7,7 @@
 #include "base/coding.h"
 #include "base/log.h"
 #include "base/number_text.h"
+#include "port/displaced_file.h"
 #include "port/read_range.h"
 #include "store/chunk/disk_files.h"
 
@@ -141,6 +142,7 @@ Result<> Journal::begin_segment(uint64_t position) {
 
 Result<> Journal::begin(uint64_t end) {
   at_ = end;
+  if (file_ && port::is_displaced(files_, path_of(first_), *file_, kHeader + (end - first_))) abandon();
   if (file_ && end - first_ < segment_bytes_) return {};
   return begin_segment(end);
 }

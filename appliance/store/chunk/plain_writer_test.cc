@@ -186,6 +186,22 @@ TEST_F(PlainLog, file_that_denies_writing_stops_no_other_log) {
   EXPECT_EQ(take_displaced(), "two\n");
 }
 
+TEST_F(PlainLog, a_deleted_journal_costs_no_later_line) {
+  ASSERT_EQ(write("one\n"), "ok");
+  for (const std::string& path : f.files.paths())
+    if (path.starts_with("/data/files/journal/")) f.files.unlink(path).value();
+  f.files.fault = [](FileOp op, const std::string& path) -> std::optional<Error> {
+    if (op != FileOp::write || path != "/srv/events/errors") return std::nullopt;
+    return Error{port::file_errors::failed, "EIO"};
+  };
+  ASSERT_EQ(write("two\n"), "ok");
+  f.stop();
+  f.files.fault = nullptr;
+  ASSERT_TRUE(f.start());
+  ASSERT_EQ(write("three\n"), "ok");
+  EXPECT_EQ(log(), "one\ntwo\nthree\n");
+}
+
 TEST_F(PlainLog, journal_is_rolled_and_deleted_behind_the_copies) {
   std::string big(1024 * 1024, 'x');
   big.back() = '\n';

@@ -11,6 +11,7 @@
 #include "base/log.h"
 #include "base/number_text.h"
 #include "codec/event/block.h"
+#include "port/displaced_file.h"
 #include "port/read_range.h"
 
 namespace ph::dead_letter {
@@ -143,6 +144,11 @@ Result<DeadLetterFiles::Route*> DeadLetterFiles::open(const std::string& name) {
   if (auto fault = event::category_fault(name); !fault.empty()) return fail(errors::bad_route, std::string(fault));
   Route& route = routes_[name];
   if (route.failed) PH_TRY(rotate(name, route));
+  if (route.file && port::is_displaced(files_, path(name), *route.file, route.size)) {
+    log_warn("dead_letter_file_vanished", {{"route", name}});
+    route.file.reset();
+    count_file(name + ".log");
+  }
   if (route.file) return &route;
   PH_TRY(files_.make_directories(directory_));
   PH_ASSIGN(auto file, files_.open(path(name), port::OpenMode::write_create));

@@ -54,6 +54,15 @@ TEST_F(DeadLetterTest, are_durable_when_append_returns_and_listed_per_route) {
   EXPECT_EQ(*routes_with_letters(files, kDir), (std::vector<std::string>{"other", "r"}));
 }
 
+TEST_F(DeadLetterTest, letters_after_the_deletion_of_their_file_are_kept) {
+  ASSERT_TRUE(letters->append({letter(1), letter(2)}));
+  ASSERT_TRUE(files.unlink(kDir + "/r.log"));
+  ASSERT_TRUE(letters->append({letter(3)}));
+  EXPECT_EQ(letters->letters().at("r"), 1U);
+  files.cut_power();
+  EXPECT_EQ(firsts(), (std::vector<uint64_t>{3}));
+}
+
 TEST_F(DeadLetterTest, forgotten_letters_are_gone_durably_and_the_others_stay_as_they_are) {
   ASSERT_TRUE(letters->append({letter(1), letter(2), letter(3), letter(9, "other")}));
   ASSERT_TRUE(letters->forget("r", {letter_id(letter(2)), "0123456789abcdef"}));
