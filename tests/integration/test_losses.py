@@ -4,6 +4,8 @@ import pathlib
 import socket
 import subprocess
 
+import pytest
+
 from harness import readers, writers
 from harness.appending import alarms, audited, wait_lines, wait_total
 from harness.disks import fill, needs_root, small_disk  # noqa: F401
@@ -62,6 +64,26 @@ def test_a_source_file_that_is_truncated_before_its_delivery(net):
     path.write_bytes(b"")
     check_lasts_until_resolved(edge, "source_bytes_lost", "500 bytes")
     assert ACCOUNTED in audited(edge)
+
+
+@pytest.mark.parametrize("mode", ["spool", "tail"])
+def test_the_first_lines_of_an_outage_arrive_or_are_counted_after_a_truncation(net, mode):
+    far = net.receiver()
+    edge = net.edge("edge", [far], agent={"mode": mode})
+    net.start()
+    path = edge.source_dir / "clicks/1.log"
+    writers.append(path, b"old\n")
+    wait_total(edge, "delivered", 1)
+    far.stop()
+    writers.append(path, b"line\n" * 100)
+    wait_until(edge.waiting)
+    path.write_bytes(b"new\n")
+    wait_until(lambda: edge.status()["agent"]["truncated"] == 1)
+    far.start()
+    wait_until(lambda: "new" in wait_lines(far, "clicks", 2))
+    # On a busy machine, the agent has had the time to copy the lines.
+    wait_until(lambda: alarms(edge).get("source_bytes_lost", "").startswith("500 bytes")
+               or wait_lines(far, "clicks", 2).count("line") == 100, 10, lambda: audited(edge))
 
 
 def test_datagrams_that_the_kernel_drops_just_before_a_stop(net):

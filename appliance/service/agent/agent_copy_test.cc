@@ -347,15 +347,16 @@ TEST(AgentCopy, bytes_that_were_delivered_are_not_dropped_when_their_file_is_wri
     b.append("a.log", numbered("L", 0, 100));
     b.start();
     b.pass(2s);
-    b.append("a.log", numbered("U", 0, static_cast<int>(unread)));
+    const std::string lost = numbered("U", 0, static_cast<int>(unread));
+    b.append("a.log", lost);
     if (unread) b.notice();
     b.files.shrink(b.at("a.log"), 0);
     b.append("a.log", numbered("N", 0, 500));  // longer, before the next scan
     b.notice();
     b.pass(2s);
     EXPECT_EQ(b.far().lines.size(), 600u);
-    EXPECT_EQ(b.puller().source.counters().dropped_bytes, 0u);
-    EXPECT_EQ(b.agent->stats().dropped_bytes, 0u);
+    EXPECT_EQ(b.puller().source.counters().dropped_bytes, lost.size());
+    EXPECT_EQ(b.agent->stats().dropped_bytes, lost.size());
   }
 }
 

@@ -45,11 +45,11 @@ void Scanner::look_around(const std::string& directory) {
   });
 }
 
-/// Returns true if the new bytes of a file belong to its generation. A target that continues to read verifies that
-/// itself, but not one that has read all of a copy, or nothing.
+/// Returns true if the new bytes of a file belong to its generation. That cannot be left to a target that has read all
+/// earlier bytes: its link may be down by now, and a truncation counts only verified bytes as lost.
 bool Scanner::grows(Generation& g, const port::FileStat& stat) {
   const bool behind = has_tail(g);
-  if (behind || g.copy) {
+  if (behind || g.copy || g.prefix.length() > 0) {
     auto same = parts_.reader->unchanged(g);
     if (same && !*same) {
       replaced(g, stat);
