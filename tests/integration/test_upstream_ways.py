@@ -1,8 +1,11 @@
 """Properties of all upstreams: proxies, the time to drain, and the self-test."""
 import base64
+import contextlib
 import json
 import os
 import shutil
+import socket
+import ssl
 import time
 
 from harness import mqtt, readers, writers
@@ -12,7 +15,7 @@ from harness.http_hook import Hook
 from harness.net import QUICK_AGENT
 from harness.pki import Authority
 from harness.reloads import reload
-from harness.waiting import wait_until
+from harness.waiting import patience, wait_until
 
 
 def credentials(authority, name):
@@ -51,6 +54,24 @@ def test_each_protocol_goes_through_a_proxy(net, program, tmp_path):
         subscriber.close()
         net.stop()
     hook.stop()
+
+
+def test_a_refused_login_is_the_cause_if_the_end_of_tls_arrives_with_it(net, program, tmp_path):
+    """Mosquitto's CONNACK and close_notify arrive in one read only sometimes. This server corks them."""
+    authority, context = Authority(program, tmp_path / "pki"), ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.load_cert_chain(*authority.issue("localhost"))
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        server.settimeout(patience(30))
+        upstream = {"protocol": "mqtt", "addresses": [f"mqtts://localhost:{server.getsockname()[1]}"], "ca": authority.ca}
+        edge = net.node("edge", agent={}, upstreams={"hq": upstream}, routes=[{"name": "all", "to": ["hq"]}]).start()
+        with context.wrap_socket(server.accept()[0], server_side=True) as connection:
+            connection.recv(4096)
+            connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_CORK, 1)
+            connection.sendall(bytes([0x20, 3, 0, 0x87, 0]))
+            with contextlib.suppress(OSError):
+                connection.unwrap()
+        cause = wait_until(lambda: edge.status()["upstreams"][0]["receivers"][0]["last_error"])
+        assert "refused: not_authorized" in cause
 
 
 def test_selftest_finds_a_category_that_the_receiver_allows(net, program, tmp_path):

@@ -168,6 +168,9 @@ void MqttUpstream::on_open(port::Connection&) {
 port::Consumed MqttUpstream::on_data(port::Connection& connection, ByteView bytes) {
   if (&connection != connection_.get()) return {bytes.size(), 0};
   const auto [taken, wanted] = client_.receive(bytes, loop_.now());
+  // A broker closes the connection behind its refusal. If on_close() came first, the reason and its back-off were lost.
+  if (client_.state() == bridge::Client::State::idle)
+    for (bridge::Effect& effect : client_.take_effects()) apply(effect);
   pump_.soon();
   return {taken, wanted};
 }
