@@ -79,11 +79,11 @@ def test_the_redaction_example_hides_secrets_and_drops_only_health_checks(site, 
     assert "GET /login?password=***" in page.run_next(gw)
     dropped = ["GET /health HTTP/1.1", "GET /health?deep=1"]
     kept = ["GET /healthcare", "GET /?Password=hunter2&token=hunter2&page=2", 'password="hunter2"', '{"url":"/?token=hunter2"}',
-            "end"]
+            'password="hunter2 & more" user="a"', "end"]
     gw.write("lines", "\n".join(dropped + kept) + "\n")
     gw.run("cat lines > /var/spool/posthouse/clicks.log")
     wait_for_output(gw, "posthouse events read clicks", "end")
-    assert received(gw, "clicks") == sorted(line.replace("hunter2", "***") for line in kept)
+    assert received(gw, "clicks") == sorted(re.sub("hunter2( & more)?", "***", line) for line in kept)
 
 
 def test_the_pattern_for_json_fields_redacts_truncated_lines(net):
