@@ -157,7 +157,8 @@ void Session::deliver(Outgoing& message, Copy copy, Instant now, bool hold) {
     context_->counters.limit_queue_disk.add();
     return context_->counters.dropped_queue_full.add();
   }
-  if (waits || (durable() && copy.qos == 2)) {  // a durable QoS 2 message is sent once its packet id is on disk
+  const bool once = copy.qos == 2 || (m.qos == 2 && copy.shared && *copy.shared);  // see promote()
+  if (waits || (durable() && once)) {  // a durable QoS 2 message is sent once its packet id is on disk
     enqueue(message, copy, now, !waits);
     return waits ? void() : pump(now);
   }
@@ -354,9 +355,12 @@ void Session::move_on(Instant now) {
 /// Gives the first of the queue a packet id and puts it in flight; false if it has to wait.
 bool Session::promote() {
   Entry& q = mqueue_.front();
-  if (q.qos == 2 && !may_send(q.turn)) return false;
+  // A group's QoS 2 message waits for the disk also if this member takes it with QoS 1. Otherwise a crash would hide
+  // that it was sent, and a second member could get it.
+  const bool once = q.qos == 2 || (q.shared && q.message && q.message->qos == 2);
+  if (once && !may_send(q.turn)) return false;
   // After a crash, the group gets all unsent entries of a session whose record says that it was offline.
-  if (q.qos == 2 && q.shared && !may_send(shared_.attach_turn)) return false;
+  if (once && q.shared && !may_send(shared_.attach_turn)) return false;
   uint16_t packet_id = q.sequence == 0 ? next_packet_id() : q.packet_id ? q.packet_id : packet_id_of(q.sequence);
   if (q.sequence != 0 && find(packet_id) < inflight_.size()) {
     // An entry 65,535 before this one is still in flight: another id, which has to be written down.

@@ -268,6 +268,17 @@ TEST_P(Backlogs, unacknowledged_qos_1_of_an_offline_member_goes_to_another) {
   expect_each_once();
 }
 
+TEST_P(Backlogs, qos_2_is_stored_before_a_member_gets_it_with_qos_1) {
+  BacklogReader& member = join();
+  member.client->on_packet = [&](const std::string& line) {
+    EXPECT_EQ(test::broker_records(rig.store)['q'], 1U) << line;
+    member.on(line);
+  };
+  publish(1, 2);
+  wait(3s);
+  expect_each_once();
+}
+
 // Members hang, leave and return on other workers while pages are under way, and the power fails between any two tasks.
 TEST_P(Backlogs, qos_2_reaches_one_member_once_over_reconnects_and_power_cuts) {
   Random random(GetParam());
