@@ -45,6 +45,11 @@ TEST(ClusterSeeds, the_node_of_an_ended_session_delays_no_later_move) {
   EXPECT_EQ(run_cluster_seed(2431, false).failures, "");
 }
 
+TEST(ClusterSeeds, a_merge_after_a_clean_start_and_a_power_cut_loses_no_message) {
+  const RunningSeed seed(kClusterCommand, 741781477);
+  EXPECT_EQ(run_cluster_seed(741781477, false).failures, "");
+}
+
 TEST(FailoverSeeds, the_local_log_enters_the_journal_before_later_messages) {
   const RunningSeed seed(kClusterCommand, 2207);
   EXPECT_EQ(run_cluster_seed(2207, true).failures, "");
@@ -54,6 +59,12 @@ TEST(FailoverSeeds, the_local_log_enters_the_journal_before_later_messages) {
 TEST(FailoverSeeds, a_clean_start_gets_no_kept_messages_of_the_old_session) {
   const RunningSeed seed(kClusterCommand, 4927);
   EXPECT_EQ(run_cluster_seed(4927, true).failures, "");
+}
+
+// In this run, a node is killed while it delivers a group's QoS 2 message to a member with QoS 1.
+TEST(FailoverSeeds, a_downgraded_message_reaches_one_member_of_its_group) {
+  const RunningSeed seed(kClusterCommand, 741781321);
+  EXPECT_EQ(run_cluster_seed(741781321, true).failures, "");
 }
 
 TEST(FailoverSeeds, keep_all_promises) {
@@ -635,6 +646,23 @@ TEST_F(ClusterScenario, session_after_a_clean_start_gets_the_messages_that_the_o
   wait(30s);
   subscriber.leave(Ending::disconnected, 0s, "n1");
   wait(5s);
+  EXPECT_EQ(received(subscriber), 10u);
+}
+
+TEST_F(ClusterScenario, session_that_is_merged_after_its_clean_start_gets_the_messages_for_the_old_one) {
+  begin();
+  MqttClient& subscriber = sim_->add_client({.name = "subscriber", .filter = "a", .qos = 1, .timeout = 1h}, 1);
+  MqttClient& sender = add("sender", 0);
+  sim_->inject(NodeFault::isolation, 0, 1h);
+  wait(12s);
+  subscriber.start_clean();
+  subscriber.leave(Ending::disconnected, 0s, "n1");
+  wait(3s);
+  publish(sender, 10, {"a"}, 10ms);
+  wait(3s);
+  subscriber.leave(Ending::disconnected, 0s, "n0");
+  wait(5s);
+  sim_->heal();
   EXPECT_EQ(received(subscriber), 10u);
 }
 

@@ -252,8 +252,10 @@ bool KeptMessages::match(uint64_t id, const std::string& stored) {
 /// If that one has ended too, no row shows the clean start any more, and both copies can reach a third session.
 bool KeptMessages::has_copy(const KeptRecord& record, const peer::Recipient& to) const {
   const SessionRow* const session = to.group.empty() ? place_of(to).row : nullptr;
+  // The client may have begun a further session on an isolated node, whose row lacks the clean start.
+  const uint64_t clean_stamp = session ? std::max(session->clean_stamp, late_.clean_stamp(to.key)) : 0;
   return std::ranges::any_of(record.copies, [&, recipient = copy_for(to).recipient](const KeptCopy& copy) {
-    return copy.recipient == recipient && (!session || session->clean_stamp <= copy.stamp);
+    return copy.recipient == recipient && clean_stamp <= copy.stamp;
   });
 }
 

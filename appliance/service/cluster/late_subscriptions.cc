@@ -29,7 +29,7 @@ std::optional<uint64_t> LateSubscriptions::add(uint32_t node, const peer::Row& r
 
   const LateRecord record{context_.durable.next(), std::string(value->shared ? filter : ByteView(session->key)),
                           std::string(filter.substr(value->prefix)),
-                          first_kept_id(context_.earliest_ms(node, value->since_ms))};
+                          first_kept_id(context_.earliest_ms(node, value->since_ms)), session->clean_stamp};
   if (record.first_id > last_id) return std::nullopt;
   context_.durable.put(session::keys::of(keys::kLate, record.number), peer::pack(record));
   waiting_.emplace(record.name, record);
@@ -49,6 +49,13 @@ bool LateSubscriptions::wants(const peer::Recipient& to, ByteView topic, uint64_
   return std::any_of(first, last, [&](const auto& late) {
     return late.second.first_id <= id && mqtt::matches(late.second.filter, topic);
   });
+}
+
+uint64_t LateSubscriptions::clean_stamp(const std::string& key) const {
+  uint64_t latest = 0;
+  for (auto [late, last] = waiting_.equal_range(key); late != last; ++late)
+    latest = std::max(latest, late->second.clean_stamp);
+  return latest;
 }
 
 void LateSubscriptions::erase_served() {

@@ -17,6 +17,8 @@ class LateSubscriptions {
   std::optional<uint64_t> add(uint32_t node, const peer::Row& row, uint64_t last_id);
   /// Returns whether the recipient has a late subscription for the message with this topic and id.
   bool wants(const peer::Recipient& to, ByteView topic, uint64_t id) const;
+  /// Returns the stamp of the last clean start before the late subscriptions of a session key; 0 if there was none.
+  uint64_t clean_stamp(const std::string& key) const;
   bool any_waiting() const { return !waiting_.empty(); }
   bool empty() const { return waiting_.empty() && served_.empty(); }
 

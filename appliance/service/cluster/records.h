@@ -97,10 +97,11 @@ struct KeptRecord {
 
 struct LateRecord {
   uint64_t number = 0;
-  std::string name;       // session key, or shared subscription
-  std::string filter;     // without a prefix
-  uint64_t first_id = 0;  // of the kept messages that it gets
-  PH_FIELDS(number, name, filter, first_id)
+  std::string name;          // session key, or shared subscription
+  std::string filter;        // without a prefix
+  uint64_t first_id = 0;     // of the kept messages that it gets
+  uint64_t clean_stamp = 0;  // of the session that has subscribed; a merge into a later one removes it from the rows
+  PH_FIELDS(number, name, filter, first_id, peer::kMayEnd, clean_stamp)
 };
 
 }  // namespace ph::cluster
