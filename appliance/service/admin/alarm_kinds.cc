@@ -211,7 +211,8 @@ constexpr AlarmKind kAlarmKinds[] = {
      "return, run `posthouse fleet forget NAME`."},
     {"group_commit_failed", Severity::critical,
      "A file of events cannot be written or synced. The node acknowledges none of its events.",
-     "Check the disk and the rights of the file that the alarm names. The node continues by itself. On an appliance, "
+     "Check the disk and the rights of the file that the alarm names. The node continues by itself, unless a directory "
+     "was deleted. On an appliance, "
      "`posthouse log show --kernel` has the errors of the disk."},
     {"input_blocked", Severity::error,
      "An input cannot store the lines of a category. Requests are refused, connections of syslog wait, and its "
@@ -363,7 +364,7 @@ constexpr AlarmKind kAlarmKinds[] = {
     {"store_write_failed", Severity::critical,
      "The store cannot be written. The node acknowledges nothing that needs it, and repeats the write.",
      "Check that node.data_dir is mounted and writable; the kernel's log has errors of the disk. The node continues by "
-     "itself. On an appliance, `posthouse log show --kernel` prints that log."},
+     "itself, unless the store was deleted. On an appliance, `posthouse log show --kernel` prints that log."},
     {"stream_renewed", Severity::warning,
      "This node has started from an older copy of its disk, so a receiver had more of its events. Some can arrive "
      "twice.",
