@@ -181,6 +181,20 @@ TEST_F(ClusterScenario, session_move_overtakes_no_message) {
   EXPECT_EQ(received(mover), 100u);
 }
 
+TEST_F(ClusterScenario, messages_of_a_session_that_ends_after_its_move_do_not_reach_the_next_one) {
+  begin();
+  MqttClient& mover = add("mover", 0, "a");
+  for (size_t node = 0; node < 3; ++node) {
+    MqttClient& sender = add("sender" + std::to_string(node), node);
+    mover.leave(Ending::abandoned, 0s, "n1");
+    ASSERT_TRUE(sim_->world().run_until([&] { return mover.at_rest(); }, 10s, 1ms));
+    mover.leave(Ending::session_ended, 0s, "n0");
+    publish(sender, 5, {"a"});
+    sim_->heal();
+  }
+  EXPECT_EQ(received(mover), 0u);
+}
+
 TEST_F(ClusterScenario, spool_of_an_isolated_node_follows_the_session) {
   begin();
   MqttClient &mover = add("mover", 0, "a"), &sender = add("sender", 2);

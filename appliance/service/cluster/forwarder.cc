@@ -36,6 +36,16 @@ peer::EventName name_in_session(const broker::Delivery& delivery, const SessionR
   return name;
 }
 
+/// Returns whether `recipient` has followed its session to this node, where the session has ended. `latest` is then the
+/// forwarding record of the previous node, which would send the delivery back until it learns of the arrival.
+/// A delivery is only dropped with this proof, because stale tables cause such a loop for a live session, too.
+bool ended_after_move(const std::deque<Peer>& peers, const ClientRows& client, const SessionRow& latest,
+                      const peer::Recipient& recipient) {
+  return latest.to_node == kSelf && recipient.hops > 0 && recipient.stamp >= latest.next_stamp &&
+         peers[latest.node].table_current && peers[latest.node].record.received >= latest.position &&
+         std::ranges::all_of(client.rows, &SessionRow::moved);  // an older session of a partition would remain
+}
+
 }  // namespace
 
 bool SeenEvents::repeats(const peer::EventName& event, ByteView key, ByteView group) {
@@ -240,6 +250,7 @@ Forwarder::Step Forwarder::next_step(peer::Recipient& recipient) {
   ClientRows* const client = context_.table.find_client(recipient.key);
   const Location to = context_.table.next_hop(client, recipient.owner);
   if (!to.row || to.row->clean_stamp > recipient.stamp) return {};
+  if (ended_after_move(context_.peers, *client, *to.row, recipient)) return {};
   if (to.node != kSelf && recipient.hops >= kHopsMax) {
     recipient.hops = 2;  // as for any forwarded delivery
     Hold& paused = holds_[recipient.key];
