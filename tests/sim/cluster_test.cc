@@ -680,6 +680,23 @@ TEST_F(ClusterScenario, session_that_is_merged_after_its_clean_start_gets_the_me
   EXPECT_EQ(received(subscriber), 10u);
 }
 
+TEST_F(ClusterScenario, session_that_outlasts_a_clean_start_on_an_isolated_node_gets_each_message_once) {
+  begin();
+  MqttClient &near = add("near", 0), &far = add("far", 1), &subscriber = add("subscriber", 0, "a");
+  sim_->inject(NodeFault::isolation, 2, 1h);
+  wait(12s);
+  subscriber.start_clean();
+  subscriber.leave(Ending::disconnected, 0s, "n2");
+  wait(3s);
+  for (MqttClient* sender : {&near, &far})
+    for (const uint8_t qos : {1, 2}) publish(*sender, 1, {.topic = "a", .qos = qos}, 10ms);
+  subscriber.leave(Ending::disconnected, 0s, "n0");
+  wait(3s);
+  ASSERT_EQ(received(subscriber), 4u);
+  sim_->heal();
+  EXPECT_EQ(received(subscriber), 4u);
+}
+
 TEST_F(ClusterScenario, copies_for_two_ended_sessions_reach_the_next_one_once) {
   begin();
   MqttClient &sender = add("sender", 0), &subscriber = add("subscriber", 1, "a");

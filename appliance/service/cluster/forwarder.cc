@@ -31,8 +31,7 @@ bool has_other_shard(const std::deque<Peer>& peers, uint32_t node, uint64_t node
 /// A copy that an earlier session of the client id has got does not count for this one. It does for a shared group.
 peer::EventName name_in_session(const broker::Delivery& delivery, const SessionRow& session) {
   peer::EventName name = delivery.event;
-  if (name.hash != 0 && delivery.to.group.empty())
-    name.hash = fnv1a(session.owner, name.hash ^ mix_bits(session.clean_stamp));
+  if (name.hash != 0 && delivery.to.group.empty()) name.hash = fnv1a(session.owner, name.hash ^ mix_bits(session.uid));
   return name;
 }
 

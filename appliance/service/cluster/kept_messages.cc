@@ -76,10 +76,11 @@ std::optional<KeptRecord> KeptMessages::examine(Forwarder::Fanout& fanout, const
     // A shared group may have gained a durable member, which needs the message if this copy does not arrive.
     if (peer && !to.durable && may_drop(*peer, message.qos, now)) continue;
     out.copies.push_back(copy_for(to));
-    // Without a lease, the session may have ended, and match() may replace this copy. A name costs the peer memory.
-    if (peer && peer->lease.held_until <= now && fanout.common.event.hash == 0)
-      fanout.common.event = name_of_round(out, context_.name(kSelf), 0);
   }
+  // A client may have made a clean start on a node without a lease, so match() may replace any of these copies. Only
+  // the node of the session knows whether the first one has arrived: a later CONNECT can keep the old session alive.
+  if (!out.copies.empty() && fanout.common.event.hash == 0)
+    fanout.common.event = name_of_round(out, context_.name(kSelf), 0);
   return out;
 }
 
