@@ -697,6 +697,60 @@ TEST_F(ClusterScenario, session_that_outlasts_a_clean_start_on_an_isolated_node_
   EXPECT_EQ(received(subscriber), 4u);
 }
 
+// A subscriber of n0 makes a clean start on the isolated n2, whose disk delays the CONNACK. n2 gets ten messages
+// before the clean start takes effect, and five afterwards.
+class DelayedCleanStart : public ClusterScenario {
+ protected:
+  void SetUp() override {
+    begin();
+    subscriber_ = &add("subscriber", 0, "a");
+    MqttClient& sender = add("sender", 2);
+    sim_->inject(NodeFault::isolation, 2, 1h);
+    publish(sender, 10, {.topic = "a", .qos = 2}, 10ms);
+    wait(12s);
+    sim_->inject(NodeFault::hanging_disk, 2, 2s);
+    subscriber_->start_clean();
+    subscriber_->leave(Ending::disconnected, 0s, "n2");
+    wait(500ms);
+    publish(sender, 5, {"a"}, 10ms);
+  }
+  void resume_old_session(Ending how, const std::string& host) {
+    subscriber_->cancel_clean_start();
+    subscriber_->leave(how, 0s, host);
+    wait(3s);
+    ASSERT_TRUE(subscriber_->history().visits.back().session_present);
+  }
+  void expect_all_messages_without_a_takeover() {
+    const size_t connections = subscriber_->history().visits.size();
+    sim_->heal();
+    EXPECT_EQ(received(*subscriber_), 15u);
+    EXPECT_EQ(subscriber_->history().visits.size(), connections);
+  }
+
+  MqttClient* subscriber_ = nullptr;
+};
+
+TEST_F(DelayedCleanStart, resumed_session_gets_all_messages) {
+  sim_->fabric().cut("subscriber", "n2");  // so n2 completes the CONNECT
+  resume_old_session(Ending::dropped, "n0");
+  expect_all_messages_without_a_takeover();
+}
+
+TEST_F(DelayedCleanStart, moved_session_gets_all_messages) {
+  resume_old_session(Ending::dropped, "n1");
+  // n2 gets the new rows while it still has the old ones.
+  sim_->fabric().heal("n1", "n2");
+  sim_->fabric().heal("n2", "n1");
+  wait(10s);
+  expect_all_messages_without_a_takeover();
+}
+
+TEST_F(DelayedCleanStart, session_that_outlasts_the_new_one_gets_all_messages) {
+  wait(3s);
+  resume_old_session(Ending::session_ended, "n0");
+  expect_all_messages_without_a_takeover();
+}
+
 TEST_F(ClusterScenario, copies_for_two_ended_sessions_reach_the_next_one_once) {
   begin();
   MqttClient &sender = add("sender", 0), &subscriber = add("subscriber", 1, "a");

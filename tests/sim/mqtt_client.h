@@ -33,6 +33,7 @@ class MqttClient final : public port::ConnectionHandler {
   void hang() { hung_visits_ = history_.visits.size(); }
   /// Sets Clean Start until the broker has accepted a connection.
   void start_clean() { clean_ = true; }
+  void cancel_clean_start() { clean_ = false; }
 
   /// Returns whether the client is connected and waits for no answer.
   bool at_rest() const;

@@ -12,8 +12,8 @@ class LateSubscriptions {
 
   /// Errors: of the store.
   Result<> load();
-  /// Call before a row enters the table. If it is a late subscription from before the kept message `last_id`, adds it
-  /// and returns the id of its first message.
+  /// Call before a row enters the table. If it brings late subscriptions from before the kept message `last_id`, adds
+  /// them and returns the id of their first message.
   std::optional<uint64_t> add(uint32_t node, const peer::Row& row, uint64_t last_id);
   /// Returns whether the recipient has a late subscription for the message with this topic and id.
   bool wants(const peer::Recipient& to, ByteView topic, uint64_t id) const;
@@ -30,6 +30,9 @@ class LateSubscriptions {
   void restore_served() { waiting_.merge(served_); }
 
  private:
+  std::optional<uint64_t> add_surviving(const SessionRow& changed, const peer::Row& row, uint64_t last_id);
+  std::optional<uint64_t> insert(const SessionRow& session, ByteView filter, const peer::SubscriptionRow& value,
+                                 uint64_t last_id);
   bool has_route(const SessionRow& session, ByteView filter, uint64_t identity) const;
 
   Context& context_;

@@ -38,7 +38,10 @@ void SessionMoves::on(uint32_t worker, const broker::SessionReported& m) {
 
   peer::SessionValue value{m.key, m.owner, 0, 0, m.expiry, m.online};
   if (known) {
-    value.stamp = m.online ? next_stamp(m.key) : known->stamp;
+    // A clean start has got its stamp with the new row. If its client has given up the wait for the disk and resumed
+    // the old session, a second stamp would make this one the latest, and nodes would drop that session's messages.
+    const bool resumed = m.online && !(connect && connect->request.clean_start);
+    value.stamp = resumed ? next_stamp(m.key) : known->stamp;
     value.clean_stamp = known->clean_stamp;
     value.uses_qos2 = known->uses_qos2;
   } else if (import) {
