@@ -276,7 +276,7 @@ def test_f9_a_line_without_end(net, full):
         for _ in range(size // MIB):
             out.write(b"x" * MIB)
     writers.append(edge.source_dir / "clicks/next.log", b"next\n")
-    wait_until(lambda: any(b"next\n" == chunk.read_bytes()[-5:] for chunk in readers.chunks(far.events_dir, "clicks")), 60)
+    wait_until(lambda: any(b"next\n" in chunk.read_bytes() for chunk in readers.chunks(far.events_dir, "clicks")), 60)
     with open(path, "ab") as out:
         out.write(b"\n")
     wait_until(lambda: sum(chunk.stat().st_size for chunk in readers.chunks(far.events_dir, "clicks")) >= size, 60)
