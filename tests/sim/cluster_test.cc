@@ -697,6 +697,43 @@ TEST_F(ClusterScenario, session_that_outlasts_a_clean_start_on_an_isolated_node_
   EXPECT_EQ(received(subscriber), 4u);
 }
 
+TEST_F(ClusterScenario, session_that_outlasts_a_clean_start_gets_no_second_copy_after_a_restart_and_a_move) {
+  begin();
+  MqttClient &sender = add("sender", 0), &subscriber = add("subscriber", 0, "a");
+  sim_->inject(NodeFault::isolation, 2, 1h);
+  wait(12s);
+  subscriber.start_clean();
+  subscriber.leave(Ending::disconnected, 0s, "n2");
+  wait(3s);
+  publish(sender, 5, {.topic = "a", .qos = 2}, 100ms);
+  sim_->inject(NodeFault::kill, 0, 1s);
+  wait(15s);
+  subscriber.leave(Ending::disconnected, 0s, "n1");
+  wait(3s);
+  ASSERT_EQ(received(subscriber), 5u);
+  sim_->heal();
+  EXPECT_EQ(received(subscriber), 5u);
+}
+
+TEST_F(ClusterScenario, clean_start_gets_no_kept_messages_of_an_old_session_whose_rows_arrive_later) {
+  begin();
+  MqttClient& sender = add("sender", 0);
+  for (const size_t node : {0, 1}) sim_->inject(NodeFault::isolation, node, 1h);
+  wait(12s);
+  MqttClient& subscriber = add_late("subscriber", 1, "a");
+  publish(sender, 5, {"a"}, 1s);
+  subscriber.start_clean();
+  subscriber.leave(Ending::disconnected, 0s, "n2");
+  wait(3s);
+  for (const char* const peer : {"n2", "n1"}) {
+    sim_->fabric().heal("n0", peer);
+    sim_->fabric().heal(peer, "n0");
+    wait(10s);
+  }
+  sim_->heal();
+  EXPECT_EQ(received(subscriber), 0u);
+}
+
 // A subscriber of n0 makes a clean start on the isolated n2, whose disk delays the CONNACK. n2 gets ten messages
 // before the clean start takes effect, and five afterwards.
 class DelayedCleanStart : public ClusterScenario {

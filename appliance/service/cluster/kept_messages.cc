@@ -17,6 +17,18 @@ KeptCopy copy_for(const peer::Recipient& to) {
   return {to.group.empty() ? fnv1a(to.owner, mix_bits(fnv1a(to.key))) : fnv1a(to.group), to.stamp};
 }
 
+/// Returns a number that tells the sessions of one client apart, also after moves and restarts; 0: there is none.
+/// A uid changes with each move, so this is the identity of the first subscription.
+uint64_t session_identity(const NodeRows& node, uint64_t uid) {
+  const std::string prefix = session_row_key(uid);
+  std::optional<peer::SubscriptionRow> first;
+  node.rows.visit_from(prefix + '\0', [&](const RowMap::Row& row) {
+    if (row.key.starts_with(prefix)) first = peer::unpack<peer::SubscriptionRow>(row.value);
+    return false;
+  });
+  return first && first->identity() != peer::SubscriptionRow{}.identity() ? first->identity() : 0;
+}
+
 /// Returns whether a copy for a memory session of the peer may be dropped on its way. QoS 2 waits in the spool.
 bool may_drop(const Peer& peer, uint8_t qos, Instant now) {
   return peer.state == PeerState::down || (qos == 1 && (!peer.up() || peer.lease.held_until <= now));
@@ -76,6 +88,9 @@ std::optional<KeptRecord> KeptMessages::examine(Forwarder::Fanout& fanout, const
     // A shared group may have gained a durable member, which needs the message if this copy does not arrive.
     if (peer && !to.durable && may_drop(*peer, message.qos, now)) continue;
     out.copies.push_back(copy_for(to));
+    // A peer may drop its copy for a clean start that this shard has not seen, so only a local one is certain.
+    if (at.row && at.node == kSelf && to.group.empty())
+      out.copies.back().session = session_identity(context_.table.node(kSelf), at.row->uid);
   }
   // A client may have made a clean start on a node without a lease, so match() may replace any of these copies. Only
   // the node of the session knows whether the first one has arrived: a later CONNECT can keep the old session alive.
@@ -255,8 +270,12 @@ bool KeptMessages::has_copy(const KeptRecord& record, const peer::Recipient& to)
   const SessionRow* const session = to.group.empty() ? place_of(to).row : nullptr;
   // The client may have begun a further session on an isolated node, whose row lacks the clean start.
   const uint64_t clean_stamp = session ? std::max(session->clean_stamp, late_.clean_stamp(to.key)) : 0;
+  const auto has_survived = [&](const KeptCopy& copy) {
+    return session && copy.session != 0 && copy.stamp >= session->clean_stamp &&
+           copy.session == session_identity(context_.table.node(session->node), session->uid);
+  };
   return std::ranges::any_of(record.copies, [&, recipient = copy_for(to).recipient](const KeptCopy& copy) {
-    return copy.recipient == recipient && clean_stamp <= copy.stamp;
+    return copy.recipient == recipient && (clean_stamp <= copy.stamp || has_survived(copy));
   });
 }
 

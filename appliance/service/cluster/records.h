@@ -83,7 +83,8 @@ struct KeptTotals {
 struct KeptCopy {
   uint64_t recipient = 0;  // hash of its session key and owner, or of its group
   uint64_t stamp = 0;      // of the session
-  PH_FIELDS(recipient, stamp)
+  uint64_t session = 0;    // identifies the session, if it was on this shard; 0: unknown
+  PH_FIELDS(recipient, stamp, peer::kMayEnd, session)
 };
 
 struct KeptRecord {
