@@ -73,7 +73,8 @@ void RouteTable::set_name(uint32_t number, std::string name) {
 
 bool RouteTable::valid(const peer::Row& row) {
   const ByteView key = row.key;
-  if (row.removed) return true;
+  // session_of() reads the uid in the key, also for a removal.
+  if (row.removed) return !key.starts_with('s') || key.size() >= kSessionKeySize;
   if (key.starts_with('f')) return key.size() > 1;
   if (!key.starts_with('s')) return !key.empty();
   if (key.size() == kSessionKeySize) return peer::unpack<peer::SessionValue>(row.value).has_value();

@@ -51,6 +51,14 @@ TEST_F(RouteTableTest, memory_session_of_a_peer_stays_packed_until_its_key_is_ne
   EXPECT_EQ(table.node(1).present, 0u);
 }
 
+TEST_F(RouteTableTest, removal_of_a_session_row_needs_a_whole_uid) {
+  const std::string key = session_row_key(1);
+  for (size_t size = 1; size < key.size(); ++size)
+    EXPECT_FALSE(RouteTable::valid({key.substr(0, size), {}, false, true})) << size;
+  for (const std::string& whole : {key, session_row_key(1, "t"), std::string("ft")})
+    EXPECT_TRUE(RouteTable::valid({whole, {}, false, true}));
+}
+
 TEST_F(RouteTableTest, second_session_of_a_key_unpacks_the_first) {
   for (const uint32_t node : {1, 0})
     table.apply(node, {session_row_key(1), pack(peer::SessionValue{"k", "u", 10 + node})});
