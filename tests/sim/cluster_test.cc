@@ -756,15 +756,16 @@ class DelayedCleanStart : public ClusterScenario {
     subscriber_->leave(how, 0s, host);
     wait(3s);
     ASSERT_TRUE(subscriber_->history().visits.back().session_present);
+    connections_ = subscriber_->history().visits.size();
   }
   void expect_all_messages_without_a_takeover() {
-    const size_t connections = subscriber_->history().visits.size();
     sim_->heal();
     EXPECT_EQ(received(*subscriber_), 15u);
-    EXPECT_EQ(subscriber_->history().visits.size(), connections);
+    EXPECT_EQ(subscriber_->history().visits.size(), connections_);
   }
 
   MqttClient* subscriber_ = nullptr;
+  size_t connections_ = 0;
 };
 
 TEST_F(DelayedCleanStart, resumed_session_gets_all_messages) {
