@@ -82,6 +82,7 @@ class OutputWorld {
     for (int round = 0; round < 360; ++round) {
       if (world.run_until([this] { return counters().queued == 0; }, 20s)) return true;
       append(make_good());
+      settle_log();  // `queued` counts only durable events
     }
     return false;
   }
@@ -289,6 +290,11 @@ void run_http(uint64_t seed) {
 
 TEST(Outputs, a_bridge_keeps_its_promises_to_an_unfriendly_broker) {
   for_each_seed(kSimCommand, seed_range(number_from("PH_SIM_SEEDS", 100)), run_bridge);
+}
+
+TEST(Outputs, an_event_that_is_appended_as_the_backlog_ends_arrives) {
+  constexpr uint64_t kSeed = 154404325;
+  for_each_seed(kSimCommand, {kSeed, kSeed + 1}, run_bridge);
 }
 
 TEST(Outputs, an_http_upstream_keeps_its_promises_to_an_unfriendly_server) {
