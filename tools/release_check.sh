@@ -47,7 +47,13 @@ run_step() {
       ;;
     mutants) tools/dev sim --mutants ;;
     analyzer) tools/dev lint --analyze ;;
-    releases) tools/dev test --release-only --target posthouse --target fixed_identity ;;
+    releases)
+      tools/dev install build test
+      # The tests would build these programs within their own time limit, which an empty compiler cache can use up.
+      [ -n "${PH_RELEASES:-}" ] ||
+        PYTHONPATH=tests /usr/bin/python3 -B -c 'from harness import previous; previous.build_all()'
+      tools/dev test --release-only --target posthouse --target fixed_identity
+      ;;
     gcc) tools/dev test --preset dev --label 'unit|sim|fuzz' ;;
     release)
       tools/dev install test

@@ -77,6 +77,11 @@ BY_VERSION = {release.version: release for release in RELEASES if release.versio
 LAST = RELEASES[-1]
 
 
+def build_all():
+    for release in RELEASES:
+        release.build()
+
+
 def having(part):
     return [release for release in RELEASES if part not in release.lacks]
 
