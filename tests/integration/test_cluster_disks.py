@@ -3,6 +3,7 @@ import json
 import os
 import pty
 import shutil
+import signal
 import subprocess
 
 from harness import mqtt
@@ -70,10 +71,19 @@ def test_a_core_with_a_full_disk_is_unready_and_serves_only_its_clean_sessions(m
     durable, clean = device(a, "durable", ["t/#"]), device(a, "clean", ["t/#"], durable=False)
     publisher = device(b, "publisher")
     cluster.wait_agreed(routes=2).wait_replicas()
-    fill(a.data / "ballast")
     durable.server = c  # as a balancer would choose
-    publisher.publish("t/1", range(60), 1).wait_idle()
-    wait_status(lambda: readiness(a) == (503, "JOURNAL_FAILED"), a.view)
+    # etcd exits on a full disk, and its restart releases the space of its preallocated log. The journal can then be written
+    # again, and the code becomes DISK_FULL. So etcd meets the full disk only after this check.
+    etcd = a.etcd_pid()
+    os.kill(etcd, signal.SIGSTOP)
+    try:
+        fill(a.data / "ballast")
+        publisher.publish("t/1", range(60), 1)
+        wait_status(lambda: readiness(a) == (503, "JOURNAL_FAILED"), a.view)
+    finally:
+        os.kill(etcd, signal.SIGCONT)
+    publisher.wait_idle()
+    wait_status(lambda: readiness(a) in ((503, "JOURNAL_FAILED"), (503, "DISK_FULL")), a.view)
     durable.wait(lambda: durable.connections[-1].node == "c")
     publisher.publish("t/1", range(60, 120), 1).wait_idle()
     for one in (durable, clean):
