@@ -58,6 +58,24 @@ Result<> connect_removed_routes(const settings::Settings& settings, const std::v
   return {};
 }
 
+/// A start finds the targets of a removed route by the books of its spools. Suppose that the filters have dropped all
+/// events of a route, which is then renamed. Its spools have counted nothing, so no tally would include the drops any
+/// more. So the first drop of a flow also stores an entry for each target.
+void count_filtered(tally::Books& books, const std::string& route, const std::string& category, uint64_t events) {
+  tally::Book& log = books.book(tally::Book::Kind::log, route);
+  tally::Entry* const entry = log.entry(books.self(), category);
+  if (!entry) return;
+  const bool first = (*entry)[tally::Count::filter] == 0;
+  books.add_to_group(*entry, tally::Count::filter, events);
+  if (!first) return;
+  for (const auto& [prefix, book] : books.all()) {
+    if (book.source.log != &log) continue;
+    tally::Entry* const of_target = books.book(book.kind(), book.queue(), book.target()).entry(books.self(), category);
+    PH_ASSERT(of_target, "a flow of one book has room in all");
+    books.add_to_group(*of_target, tally::Count::filter, 0);
+  }
+}
+
 void connect_book(tally::Book& book, spool::ParkingSource& source, const spool::SegmentLog& log,
                   const spool::LogSourceOptions& options) {
   book.source.queued = [&source] { return source.counters().queued; };

@@ -50,9 +50,7 @@ Result<> EventPaths::open(const std::string& queue_decisions) {
   PH_ASSIGN(filters_, relay::EntryFilters::open(settings_, ports_.store));
   PH_TRY(books_->load(ports_.store));
   filters_->on_dropped([this](size_t route, const std::string& category, uint64_t events) {
-    tally::Book& log = books_->book(tally::Book::Kind::log, settings_.routes[route].name);
-    if (tally::Entry* const entry = log.entry(books_->self(), category))
-      books_->add_to_group(*entry, tally::Count::filter, events);
+    count_filtered(*books_, settings_.routes[route].name, category, events);
   });
   PH_TRY(open_files());
   PH_TRY(carry_out_queue_decisions(queue_decisions, settings_, routes_, ports_.files, ports_.store, *books_));
