@@ -91,15 +91,18 @@ TEST(Deployments, seeds_that_once_failed) {
 
 TEST(Deployments, seeds_with_sites_that_once_failed) {
   constexpr uint64_t kSeeds[] = {
-      9000092,  // a route is renamed between two copies of an event, and its queue is moved
-      9000238,  // a duplicate after a renamed route hides a loss
-      9000619,  // an event after a step back of the clock looks like a surplus during an outage
-      9000691,  // an origin starts with an earlier time, behind a dead relay
-      9001100,  // as 9000092
-      9001374,  // a slower path brings a watermark without the position of a new stream
-      9001609,  // a clone and its original take turns
-      9001667,  // a relay with two upstreams is wiped before its first tally has left
-      9001786,  // the same in front of a mesh
+      9000092,   // a route is renamed between two copies of an event, and its queue is moved
+      9000238,   // a duplicate after a renamed route hides a loss
+      9000619,   // an event after a step back of the clock looks like a surplus during an outage
+      9000691,   // an origin starts with an earlier time, behind a dead relay
+      9001100,   // as 9000092
+      9001374,   // a slower path brings a watermark without the position of a new stream
+      9001388,   // the clock is set back after a rotation was compressed, and the agent restarts
+      9001609,   // a clone and its original take turns
+      9001667,   // a relay with two upstreams is wiped before its first tally has left
+      9001786,   // the same in front of a mesh
+      13000613,  // as 9001388, with a reload
+      13001029,  // a route is renamed whose filters have dropped all its events
   };
   std::map<std::string, uint64_t> totals;
   for (const uint64_t seed : kSeeds)

@@ -126,6 +126,42 @@ TEST(AgentIdentity, lines_of_an_idle_file_that_is_compressed_at_once_come_from_t
   EXPECT_TRUE(b.arrived_once());
 }
 
+TEST(AgentIdentity, a_clock_that_is_set_back_neither_repeats_an_archive_nor_hides_one) {
+  for (const bool in_stop : {false, true}) {
+    LogBench b;
+    const auto rotate = [&b](int day) {
+      b.compress(b.kLog, fmt::format("/logs/app.log-202701{:02}", day));
+      b.write(200);
+      b.wait(2s);
+    };
+    const auto set_back = [&b] {
+      b.loop.set_wall(b.loop.wall_now() - 3h);
+      b.files.clock_ns = 0;
+      b.wait(1s);
+    };
+    b.start();
+    b.write(200);
+    b.wait(2s);
+    rotate(1);
+    b.wait(30s);
+    if (!in_stop) {
+      set_back();
+      b.move(b.kLog, "/logs/app.log.1");
+      b.write(200);
+      b.wait(30s);
+    }
+    b.stop();
+    if (in_stop) set_back();
+    for (const int day : {2, 3, 4}) rotate(day);
+    for (const char* start : {"first", "second"}) {
+      b.start();
+      b.wait(30s);
+      EXPECT_TRUE(b.arrived_once()) << start << " start, set back in the stop: " << in_stop;
+      b.stop();
+    }
+  }
+}
+
 /// The agent restarts while a compressor has written only the first bytes of a rotation that the agent has never seen.
 struct UnfinishedArchiveBench : LogBench {
   static constexpr const char* kArchive = "/logs/app.log.1.gz";

@@ -32,9 +32,10 @@ constexpr Duration kCompressorPause = 200ms;  // to finish, and to delete the or
 constexpr auto kCompressorGone = std::chrono::seconds(10);  // without a write: an incomplete archive stays so
 constexpr Duration kCompressorLook = 1s;
 constexpr auto kArchiveNewFor = std::chrono::minutes(10);
-constexpr auto kMountedWithin = std::chrono::hours(1);  // after the start
-constexpr size_t kExaminedMax = 20'000;                 // more: compared again
-constexpr size_t kMissedPathsMax = 20;                  // further ones share an alarm
+constexpr auto kMountedWithin = std::chrono::hours(1);       // after the start
+constexpr auto kServerClockAhead = std::chrono::minutes(1);  // is still taken for the difference of two machines
+constexpr size_t kExaminedMax = 20'000;                      // more: compared again
+constexpr size_t kMissedPathsMax = 20;                       // further ones share an alarm
 
 int64_t in_file_time(WallTime time) {
   return (to_unix_ms(time) + 1) * 1'000'000;
@@ -109,6 +110,8 @@ bool LostFiles::in_place(Generation& g) {
          parts_.reader->inspect(g, *stat, false).value_or(Verdict::same) != Verdict::replaced;
 }
 
+/// Suppose that the clock is set back. The known archives then lie in its future, and the next start would send them
+/// again as new ones. So the stored time stays above them, as it does for a file server whose clock is ahead.
 int64_t LostFiles::store_time() {
   std::string time;
   const int64_t now = std::max(in_file_time(parts_.loop.wall_now()), newest_archive_ns_);
@@ -179,8 +182,10 @@ bool LostFiles::resume(Generation& g, bool is_gone) {
 /// Unless the file is known to be gone, an incomplete archive may be one that is still being written from it.
 bool LostFiles::resume_in(Generation& g, const Archive& archive, bool is_gone) {
   const auto examined = examined_.find(state_of(archive));
-  if ((examined != examined_.end() && examined->second) || written_before(archive.stat, g.identity.birth_ns))
-    return false;
+  // If the file seems to come from the future, the clock was set back since, and its archive may look older than it.
+  const bool older = written_before(archive.stat, g.identity.birth_ns) &&
+                     g.identity.birth_ns <= in_file_time(parts_.loop.wall_now() + kServerClockAhead);
+  if ((examined != examined_.end() && examined->second) || older) return false;
   const bool may_grow = written_within(archive, kCompressorGone);
   const auto awaited = awaited_.find(g.id);
   const bool was_awaited = awaited != awaited_.end() && awaited->second.archive == identity_of(archive.stat);
@@ -210,6 +215,8 @@ bool LostFiles::resume_in(Generation& g, const Archive& archive, bool is_gone) {
   ++parts_.tail_stats.archives;
   index_.learn(archive, log_of(g));
   note_examined(archive, true);
+  if (const auto displaced = displaced_.find(log_of(g)); displaced != displaced_.end() && displaced->second == g.id)
+    compressed_in_stop_[displaced->first] = archive.stat.birth_ns;
   g.prefix = Prefix::of(file->prefix());
   adopt(g, file, stat);
   return true;
@@ -292,10 +299,12 @@ void LostFiles::noticed(const std::string& directory, const std::string& name, c
   auto archive = Archive::named(directory, name);
   if (!archive) return;
   const WallTime now = parts_.loop.wall_now();
-  if (stat.birth_ns >= std::max(newest_archive_ns_, in_file_time(now))) {
+  if (stat.birth_ns >= newest_archive_ns_) {
     newest_archive_ns_ = stat.birth_ns + 1;
-    if (!parts_.running) started_ns_ = newest_archive_ns_;
-    store_time();
+    if (stat.birth_ns >= in_file_time(now)) {
+      if (!parts_.running) started_ns_ = newest_archive_ns_;
+      store_time();
+    }
   }
   archive->stat = stat;
   const bool of_stop = made_before(stat, started_ns_) && in_file_time(now - kMountedWithin) < started_ns_;
@@ -316,11 +325,19 @@ void LostFiles::examine_noticed() {
 }
 
 /// The first scan would find these archives too, but their lines are older than those of the files that it finds.
+///
+/// After the clock was set back, an archive of the stop can be older than the stored time. But the file that was
+/// current before the stop was compressed by the same clock, and all that followed it are new.
 void LostFiles::examine_made_in_stop() {
+  const auto follows_current = [this](const LogName& log, const port::FileStat& stat) {
+    const auto current = compressed_in_stop_.find(log);
+    return current != compressed_in_stop_.end() && current->second != 0 && stat.birth_ns > current->second &&
+           stat.birth_ns < started_ns_;
+  };
   std::vector<Archive> archives;
   const auto add = [&](const LogName& log, const std::string& directory) {
     for (Archive& archive : index_.of(log, directory, false))
-      if (is_new(directory, archive.stat)) archives.push_back(std::move(archive));
+      if (is_new(directory, archive.stat) || follows_current(log, archive.stat)) archives.push_back(std::move(archive));
   };
   std::map<std::string, std::vector<std::string>> entered;  // below the directory of a log
   for (const LogName& log : displaced_ | std::views::keys) {

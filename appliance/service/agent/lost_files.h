@@ -108,6 +108,7 @@ class LostFiles {
   std::set<std::pair<std::string, std::string>> noticed_;  // directory and name
   std::map<uint64_t, bool> examined_;                      // by a hash of an archive's state; true: it has a generation
   std::map<LogName, StreamId> displaced_;                  // current files that the start has not found in their place
+  std::map<LogName, int64_t> compressed_in_stop_;          // for those in an archive: its time of birth
   std::set<std::optional<size_t>> read_before_;            // trees with stored generations; nullopt: agent.dir
   std::map<std::string, AgentAlarm> missed_;               // by path
   std::map<StreamId, Awaited> awaited_;
@@ -115,7 +116,7 @@ class LostFiles {
   std::map<std::pair<uint64_t, uint64_t>, CursorFingerprint>
       cuts_;  // by device and inode: the end of the readable lines
   std::unique_ptr<port::Timer> look_timer_ = parts_.loop.make_timer();
-  int64_t newest_archive_ns_ = 0;  // the clock of a file server can be ahead
+  int64_t newest_archive_ns_ = 0;  // just after its birth
   int64_t changed_ns_ = 0;         // a/tailed at the start
   int64_t started_ns_ = 0;
   std::shared_ptr<UnpackedFile::Lanes> lanes_ = std::make_shared<UnpackedFile::Lanes>();
