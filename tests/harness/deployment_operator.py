@@ -21,6 +21,22 @@ def replace_folders(names, to, source=None):
                             ignore=lambda folder, entries: [one for one in entries if (source / folder / one).is_socket()])
 
 
+def roll_back(names, to, snapshot):
+    """Restores the snapshot of a disk. That keeps the inodes, by which a receiver recognizes the chunks that it must cut."""
+    kept = to / "kept-events"
+    if (to / "events").exists():
+        (to / "events").rename(kept)
+        (to / "events").mkdir()
+    replace_folders(names, to, snapshot)
+    for restored in list((to / "events").rglob("*")):
+        original = kept / restored.relative_to(to / "events")
+        if restored.is_file() and not restored.is_symlink() and original.is_file():
+            original.write_bytes(restored.read_bytes())
+            original.replace(restored)
+    if kept.exists():
+        shutil.rmtree(kept)
+
+
 class Operator:
     def __init__(self, deployment, random):
         self.deployment, self.plan, self.random = deployment, deployment.plan, random
@@ -102,8 +118,11 @@ class Operator:
         for producer in victim.producers:
             producer.poll()
         before = events_below(folder)
-        replace_folders(OWN if accident in ("wipe", "rollback_data") else OWN + SOURCES, folder,
-                        self.snapshot if accident.startswith("rollback") else None)
+        names = OWN if accident in ("wipe", "rollback_data") else OWN + SOURCES
+        if accident.startswith("rollback"):
+            roll_back(names, folder, self.snapshot)
+        else:
+            replace_folders(names, folder)
         if accident in ("replacement", "removal"):
             self.deployment.machines.remove(victim)
         else:
