@@ -28,13 +28,20 @@ bool succeeds(const Tally& later, const Tally& earlier) {
          std::ranges::count(runs, before.back()) > 0;
 }
 
-/// A dead relay keeps its last tally for ever. If the origin starts with an earlier time, that tally is not the newest.
+/// A dead relay keeps its last tally for ever. If the clock of the origin is set back, that tally has the latest time,
+/// and would hide all later counts. So times decide only where neither the runs nor the counts of one run do.
+bool is_newer(const Tally& tally, const Tally& other) {
+  if (succeeds(tally, other) || succeeds(other, tally)) return succeeds(tally, other);
+  const std::vector<uint32_t>&runs = tally.passed.runs, &other_runs = other.passed.runs;
+  const bool one_run = !runs.empty() && !other_runs.empty() && runs.back() == other_runs.back();
+  const uint64_t sent = tally.hops.front().sent, other_sent = other.hops.front().sent;
+  return one_run && sent != other_sent ? sent > other_sent : tally.made_ms > other.made_ms;
+}
+
 const Tally& newest_of(const Paths& paths) {
   const Tally* newest = &paths.front().received->tally;
   for (const Coverage::Path& path : paths)
-    if (const Tally& other = path.received->tally;
-        succeeds(other, *newest) || (other.made_ms > newest->made_ms && !succeeds(*newest, other)))
-      newest = &other;
+    if (is_newer(path.received->tally, *newest)) newest = &path.received->tally;
   return *newest;
 }
 
