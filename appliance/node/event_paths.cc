@@ -184,6 +184,9 @@ Result<> EventPaths::connect(const BrokerSide& broker, EventTls tls, LineInputs&
   interest_->on_remote_change = [this] {
     if (targets_->retained()) targets_->retained()->compare_routes();
   };
+  tap_->on_far_value = [this](Age age) {
+    if (targets_->retained()) targets_->retained()->published_value(age);
+  };
   targets_->retained()->send = [this](const std::string& body, const auto& selects) {
     if (receiver_ && receiver_->link_input()) receiver_->link_input()->server().compare(body, selects);
   };

@@ -103,6 +103,8 @@ TEST(Deployments, seeds_with_sites_that_once_failed) {
       9001786,   // the same in front of a mesh
       13000613,  // as 9001388, with a reload
       13001029,  // a route is renamed whose filters have dropped all its events
+      14000436,  // the clock of an origin is set back behind a dead relay, whose tally then hides a loss
+      14001210,  // a datacenter is restored while a retained value waits for the acknowledgement of another one
   };
   std::map<std::string, uint64_t> totals;
   for (const uint64_t seed : kSeeds)

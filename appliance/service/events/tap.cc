@@ -117,6 +117,7 @@ void Tap::take(port::Message message, port::WriteBatch with, std::move_only_func
   auto waiting = std::make_shared<Waiting>();
   waiting->done = std::move(done);
   waiting->parts = 1;  // the commit; one more for each far route
+  if (block.retain) waiting->retained_at = loop_.now();
   std::vector<commit::Participant*> needs;
   FarParts far;
   bool copied = false;
@@ -271,6 +272,7 @@ void Tap::far_reached(const std::string& route, link::Range records) {
     auto who = next->second;
     waiting.erase(next);
     who->part_done({});
+    if (who->parts == 0 && who->retained_at) on_far_value({loop_.now() - *who->retained_at});
   }
 }
 

@@ -90,12 +90,15 @@ class Tap {
   /// Gives messages that are retained or expire a publish time. `clock` must outlive this object.
   void use_clock(const ElapsedClock& clock) { clock_ = &clock; }
   const TapCounters& counters() const { return counters_; }
+  /// Runs when a retained message has reached the end of its paths. Only then does the broker here store the value.
+  std::function<void(Age)> on_far_value = [](Age) {};
 
   /// A publish that waits for its routes.
   struct Waiting {
     std::move_only_function<void(Result<>)> done;
     size_t parts = 0;
     Result<> outcome;
+    std::optional<Instant> retained_at;  // when a retained message was taken
     void part_done(const Result<>& part);
   };
   /// By route and sequence: the publishes that wait for the end of the path.

@@ -132,6 +132,8 @@ void RetainedExchange::published_offers() {
 
 /// A site is restored while one of its values still waits at a relay. The value gets here after the comparison with
 /// that site, and as a message it never goes back there. So the routes compare again when such a backlog has ended.
+/// The same goes for a value of this node that waits for the far acknowledgement of a second datacenter: the first one
+/// may have lost it meanwhile, and their comparison did not include it.
 void RetainedExchange::published_value(Age age) {
   if (routes_.empty() || !connected_at_ || (age.exact && loop_.now() - age.time > *connected_at_)) return;
   late_timer_->start(kLateValuesEndAfter, [this] { compare_routes(); });

@@ -46,7 +46,8 @@ class RetainedExchange {
   void answer(const event::Block& summary, link::RetainedPath path);
   /// Call when such a target has published offered values. The routes of this node then offer those that were new.
   void published_offers();
-  /// Call when such a target publishes a retained message of another site.
+  /// Call when such a target publishes a retained message of another site, or when one of this node has waited for
+  /// its far acknowledgement.
   void published_value(Age age);
 
   void stop();
