@@ -68,12 +68,9 @@ void count_filtered(tally::Books& books, const std::string& route, const std::st
   const bool first = (*entry)[tally::Count::filter] == 0;
   books.add_to_group(*entry, tally::Count::filter, events);
   if (!first) return;
-  for (const auto& [prefix, book] : books.all()) {
-    if (book.source.log != &log) continue;
-    tally::Entry* const of_target = books.book(book.kind(), book.queue(), book.target()).entry(books.self(), category);
-    PH_ASSERT(of_target, "a flow of one book has room in all");
-    books.add_to_group(*of_target, tally::Count::filter, 0);
-  }
+  for (const auto& [prefix, book] : books.all())
+    if (book.source.log == &log)
+      books.introduce(books.book(book.kind(), book.queue(), book.target()), entry->flow->flow);
 }
 
 void connect_book(tally::Book& book, spool::ParkingSource& source, const spool::SegmentLog& log,

@@ -49,6 +49,17 @@ Result<std::set<Flow>> quietest_flows(port::KeyedStore& store) {
   return out;
 }
 
+std::string encode_counts(const Entry& entry) {
+  std::string value(1, kCountsVersion);
+  for (const uint64_t time : {entry.since_ms, entry.changed_ms, entry.newest_ms}) put_varint(value, time);
+  for (size_t i = 0; i < entry.counts.size(); ++i) {
+    if (entry.counts[i] == 0) continue;
+    value.push_back(static_cast<char>(i));
+    put_varint(value, entry.counts[i]);
+  }
+  return value;
+}
+
 }  // namespace
 
 uint64_t Entry::done() const {
@@ -105,14 +116,7 @@ void Book::touch(const Entry& entry) {
 void Book::stage(port::WriteBatch& batch) {
   for (Entry* entry : dirty_) {
     entry->dirty = false;
-    std::string value(1, kCountsVersion);
-    for (const uint64_t time : {entry->since_ms, entry->changed_ms, entry->newest_ms}) put_varint(value, time);
-    for (size_t i = 0; i < entry->counts.size(); ++i) {
-      if (entry->counts[i] == 0) continue;
-      value.push_back(static_cast<char>(i));
-      put_varint(value, entry->counts[i]);
-    }
-    batch.put(prefix_ + entry->flow->flow, std::move(value));
+    batch.put(prefix_ + entry->flow->flow, encode_counts(*entry));
   }
   dirty_.clear();
 }
@@ -206,7 +210,16 @@ void Books::add_to_group(Entry& entry, Count count, uint64_t events) {
   additions_.push_back({&entry, count, events});
 }
 
+void Books::introduce(Book& book, const Flow& flow) {
+  if (book.find(flow)) return;
+  const Entry* const entry = book.entry(origin_of(flow), category_of(flow));
+  if (!entry) return;
+  introductions_.put(book.prefix_ + flow, encode_counts(*entry));
+  committer_.touch(*this);
+}
+
 void Books::begin(port::WriteBatch& entries) {
+  entries.append(std::exchange(introductions_, {}));
   for (const Addition& addition : additions_) addition.entry->book->stage(entries);
   groups_.push_back(std::exchange(additions_, {}));
 }

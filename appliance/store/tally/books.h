@@ -147,6 +147,9 @@ class Books final : public commit::Participant {
   const std::map<Flow, FlowEntries, std::less<>>& flows() const { return flows_; }
   /// Counts events in the next group commit, and takes that back if the group fails.
   void add_to_group(Entry& entry, Count count, uint64_t events);
+  /// Makes the entry of a flow in a book, and stores it without counts in the next group commit. Its counts may not be
+  /// stored by that group, because they belong to the batch of the book's own writer.
+  void introduce(Book& book, const Flow& flow);
   /// Returns the flows that have changed since the last call.
   std::vector<Flow> take_changed();
   uint64_t failed_groups() const { return failed_groups_; }
@@ -179,6 +182,7 @@ class Books final : public commit::Participant {
   std::map<std::string, size_t> flows_of_origin_;
   std::vector<FlowEntries*> changed_;
   std::vector<Addition> additions_;
+  port::WriteBatch introductions_;
   std::deque<std::vector<Addition>> groups_;  // a failed group takes the next one with it
   uint64_t failed_groups_ = 0;
   uint64_t refused_ = 0;
