@@ -105,6 +105,10 @@ TEST(Deployments, seeds_with_sites_that_once_failed) {
       13001029,  // a route is renamed whose filters have dropped all its events
       14000436,  // the clock of an origin is set back behind a dead relay, whose tally then hides a loss
       14001210,  // a datacenter is restored while a retained value waits for the acknowledgement of another one
+      15000456,  // a filter drops its first event while the cursor of a delivered one is not stored yet
+      15000485,  // a relay with two upstreams is rolled back to the time before its first event
+      15001620,  // as 15000485, behind another relay
+      15001711,  // as 15000485, with a group of receivers
   };
   std::map<std::string, uint64_t> totals;
   for (const uint64_t seed : kSeeds)

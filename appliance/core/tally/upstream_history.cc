@@ -72,6 +72,9 @@ void UpstreamHistory::connected(const std::string& address, const Receiver& rece
   if (receiver.state == Receiver::State::older) note_older(receiver.name);
 }
 
+/// A relay is rolled back to a snapshot from before its first event. It then looks to itself like the successor of
+/// another relay, which may have had fewer datacenters. But if it is the first receiver here, it is its own
+/// predecessor.
 void UpstreamHistory::note_onward(const std::string& node, ByteView list) {
   const auto is_configured = [](const Contact& c) { return !c.address.empty(); };
   if (std::ranges::count_if(contacts, is_configured) > 1) {
@@ -79,8 +82,10 @@ void UpstreamHistory::note_onward(const std::string& node, ByteView list) {
     return;
   }
   if (list.empty() && onward_node.empty()) return;
-  if (std::exchange(onward_node, node) != node) former_onward = onward;
-  onward = list.substr(0, kOnwardBytesMax);
+  list = list.substr(0, kOnwardBytesMax);
+  const bool is_first = contacts.size() == 1 && contacts.front().receiver.state == Receiver::State::unreached;
+  if (std::exchange(onward_node, node) != node) former_onward = is_first ? list : onward;
+  onward = list;
 }
 
 bool UpstreamHistory::is_listed(ByteView list) const {

@@ -43,7 +43,7 @@ struct UpstreamHistory {
 
   void set_addresses(const std::vector<std::string>& addresses);
   void connected(const std::string& address, const Receiver& receiver);
-  /// Notes the upstreams that a receiver has named in its HELLO.
+  /// Notes the upstreams that a receiver has named in its HELLO. Call it before connected().
   void note_onward(const std::string& node, ByteView list);
   /// Returns true if a result of list_onward() has this upstream.
   bool is_listed(ByteView list) const;

@@ -38,8 +38,8 @@ void Outbox::connected(const std::string& address, const link::Hello& hello) {
   const bool counts = hello.features & link::features::tally;
   const Receiver receiver{std::string(hello.node.bytes()), std::string(beginning(hello.name, kNameMax)),
                           counts ? Receiver::State::current : Receiver::State::older};
-  parts_.history.connected(address, receiver);
   parts_.history.note_onward(receiver.node, hello.onward);
+  parts_.history.connected(address, receiver);
   incarnations_[address] = hello.incarnation;
   parts_.history.mark_twins(incarnations_);
   if (before.has_older()) older_seen_ms_ = parts_.books.now_ms();
