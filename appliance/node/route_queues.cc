@@ -41,6 +41,28 @@ bool is_configured(const settings::Settings& settings, const spool::LogReader& r
   });
 }
 
+/// A relay has delivered all events to one datacenter, which is then removed from the route. Its far acknowledgement is
+/// outstanding, and the backlog of another target has kept the records. They would seem to wait for the removed target.
+/// But they do so only if the route or a sender awaits that acknowledgement.
+Result<> omit_unawaited(std::vector<spool::Orphan>& orphans, const settings::Settings& settings,
+                        port::KeyedStore& store) {
+  std::vector<spool::Orphan> kept;
+  for (spool::Orphan& orphan : orphans) {
+    PH_ASSIGN(const auto readers, spool::readers_of(store, orphan.route));
+    const auto reads_with_far_ack = [&](const settings::Route& route) {
+      return route.ack == settings::Ack::far &&
+             (route.name == orphan.route || std::ranges::count(readers, route.name, &spool::LogReader::route) > 0);
+    };
+    const auto own = std::ranges::find(readers, orphan.target, &spool::LogReader::target);
+    const bool delivered = own != readers.end() && own->undelivered >= orphan.last && orphan.fault.empty();
+    if (!delivered || std::ranges::any_of(settings.routes, reads_with_far_ack) ||
+        relay::PendingFarAcks::first_awaited(store, orphan.route, orphan.first) < orphan.last)
+      kept.push_back(std::move(orphan));
+  }
+  orphans = std::move(kept);
+  return {};
+}
+
 }  // namespace
 
 bool hashes_lines(const settings::Settings& settings, const std::string& target) {
@@ -90,6 +112,7 @@ Result<std::unique_ptr<RouteQueues>> RouteQueues::open(const settings::Settings&
     if (u.protocol == settings::Protocol::mqtt) PH_TRY(out->open_received(u));
   PH_TRY(out->open_moved());
   PH_ASSIGN(out->orphans_, spool::find_orphans(ports.files, ports.store, out->directory_, out->known_));
+  PH_TRY(omit_unawaited(out->orphans_, settings, ports.store));
   PH_TRY(connect_removed_routes(settings, out->orphans_, ports.store, books));
   return out;
 }
@@ -193,7 +216,8 @@ Result<> RouteQueues::open_route(const settings::Route& route) {
   }
   PH_ASSIGN(queue.log, open_log(route.name, std::move(options)));
   queue.retention = std::make_unique<spool::LogRetention>(*queue.log, targets);
-  PH_ASSIGN(const auto lost, spool::find_lost_targets(ports_.files, ports_.store, directory_, route.name, targets));
+  PH_ASSIGN(auto lost, spool::find_lost_targets(ports_.files, ports_.store, directory_, route.name, targets));
+  PH_TRY(omit_unawaited(lost, settings_, ports_.store));
   for (const spool::Orphan& orphan : lost) queue.retention->keep(orphan.first, orphan.last);
   for (const auto& t : route.to) {
     spool::LogSourceOptions source{.route = route.name, .target = t.name(), .wants_far = wants_far(route)};

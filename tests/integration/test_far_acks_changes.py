@@ -88,6 +88,23 @@ def test_a_reload_that_renames_the_route_keeps_the_events_with_an_alarm(path):
     expect_all(files_of(far))
 
 
+@pytest.mark.parametrize("ack", ["local", "far"])
+def test_a_removed_target_that_has_all_events_leaves_an_alarm_only_if_its_far_acknowledgement_is_awaited(net, tmp_path, ack):
+    down = net.receiver("down")
+    onward = net.relay("onward", [down]).start()
+    relay = net.node("relay", receiver={"dir": None}, upstreams={"onward": [onward.link], "down": [down.link]},
+                     routes=[{"name": "all", "to": ["onward", "down"]}]).start()
+    tables = tables_of(net, relay, tmp_path)
+    edge = net.node("edge", routes=[{**tables.pop("route")[0], "ack": ack}], **tables).start()
+    assert senders.post(edge, "/events/posted", text_of("posted")).status == 200
+    wait_until(lambda: sum(row["delivered"] for row in relay.status()["routes"]) == COUNT, 30, relay.status)
+    relay.stop()
+    relay.tables.update(upstream=relay.tables["upstream"][1:], route=[{"name": "all", "to": ["down"]}])
+    relay.write_config()
+    orphans = [alarm["about"] for alarm in relay.start().status()["alarms"] if alarm["code"] == "spool_orphaned"]
+    assert orphans == (["spool all for onward"] if ack == "far" else [])
+
+
 @pytest.mark.parametrize("name", ["next", "other"])
 def test_another_protocol_gets_the_events_that_wait_on_the_relay(net, path, request, name):
     edge, relay, _ = path

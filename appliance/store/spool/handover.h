@@ -24,6 +24,7 @@ struct LogReader {
   /// The first record that the log must keep for it: `settled`, or an earlier one that is delivered late or awaits its
   /// far acknowledgement. A change of the configuration may discard a log only behind this position.
   uint64_t needed = 0;
+  uint64_t undelivered = 0;  // the same without regard to far acknowledgements
 };
 
 Result<std::vector<LogReader>> readers_of(port::KeyedStore& store, const std::string& log);
