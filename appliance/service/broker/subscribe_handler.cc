@@ -43,7 +43,9 @@ void SubscribeHandler::on_subscribe(ClientConnection& connection, const mqtt::Su
     row.options = f;
     row.filter = context_.names.filter(connection, f.filter);
     if (exclusive_filter(row.filter)) row.held = connection.client->session->subscriptions().contains(row.filter);
-    const std::string inner = unmounted(connection.mountpoint, row.filter);
+    const bool mounted = !connection.mountpoint.empty();
+    const std::string without_mountpoint = mounted ? unmounted(connection.mountpoint, row.filter) : std::string();
+    const std::string& inner = mounted ? without_mountpoint : row.filter;
     if (!access_.may_subscribe(connection, inner, f.qos)) {
       context_.counters.subscribe_denied.add();
       log_debug("subscribe_denied", {{"client_id", connection.access->who().client_id}, {"filter", inner}});
@@ -80,8 +82,9 @@ void SubscribeHandler::subscribe_all(PendingSubscribe& pending) {
   std::vector<ReasonCode> reasons;
   std::vector<std::string> retained;
   reasons.reserve(pending.rows.size());
-  // A packet may name one filter a hundred thousand times. The journal gets it once, with the last options.
-  std::map<ByteView, SubscriptionMap::const_iterator> granted;
+  retained.reserve(std::min<size_t>(pending.rows.size(), context_.options.subscriptions_max));
+  std::vector<const SubscriptionMap::value_type*> granted;
+  granted.reserve(pending.rows.size());
   for (PendingSubscribe::Row& row : pending.rows) {
     mqtt::Filter filter = row.options;
     filter.filter = row.filter;
@@ -91,15 +94,22 @@ void SubscribeHandler::subscribe_all(PendingSubscribe& pending) {
       give_back(row, pending.uid);
       continue;
     }
-    granted.emplace(result.place->first, result.place);
+    granted.push_back(&*result.place);
     if (gets_retained(filter.retain_handling, result.fresh, row.filter) &&
         retained.size() < context_.options.subscriptions_max)
       retained.push_back(std::move(row.filter));
   }
-  for (const auto& [filter, place] : granted) store(client, *place);
+  const bool gets_kept = !granted.empty() && events_.expect_kept(client);
+  // A packet may name one filter a hundred thousand times. The journal gets it once, with the last options.
+  if (gets_kept || client.session->durable() || context_.hub) {
+    std::ranges::sort(granted, {}, &SubscriptionMap::value_type::first);
+    granted.erase(std::ranges::unique(granted).begin(), granted.end());
+  }
   std::vector<std::string> claims;
-  if (!granted.empty() && events_.expect_kept(client))
-    for (const auto& [filter, place] : granted) claims.emplace_back(filter);
+  for (const SubscriptionMap::value_type* subscription : granted) {
+    store(client, *subscription);
+    if (gets_kept) claims.push_back(subscription->first);
+  }
   auto acknowledge = [this, id = pending.connection, packet_id = pending.packet_id, claims = std::move(claims),
                       reasons = std::move(reasons)](RetainedOffers::Filters selected) mutable {
     ClientConnection* const subscriber = connections_.find(id);
@@ -108,7 +118,7 @@ void SubscribeHandler::subscribe_all(PendingSubscribe& pending) {
     if (!claims.empty()) events_.send_kept(*subscriber->client, claims);
     offers_.add(*subscriber->client, std::move(selected));
   };
-  const bool with_qos = std::ranges::any_of(granted, [](const auto& one) { return one.second->second.qos > 0; });
+  const bool with_qos = std::ranges::any_of(granted, [](const auto* one) { return one->second.qos > 0; });
   when_subscribed(client, with_qos, [this, retained = std::move(retained), then = std::move(acknowledge)]() mutable {
     offers_.select(std::move(retained), std::move(then));
   });
@@ -224,6 +234,7 @@ void SubscribeHandler::offer_retained(uint64_t connection, std::vector<std::stri
 /// pattern, however many filters have it, and n levels permit 2^n patterns. A pattern counts until the node stops;
 /// otherwise sessions that move away would make room for further ones, and the index would have no bound.
 bool SubscribeHandler::admit_pattern(ByteView filter) {
+  if (mqtt::topic_levels(filter) <= context_.options.wildcard_levels_max) return true;
   const auto shared = mqtt::shared_filter(filter);
   ByteView rest = shared ? shared->filter : exclusive_filter(filter).value_or(filter);
   const size_t last = rest.rfind('+');
