@@ -69,13 +69,15 @@ void DeferredSyncs::group_ended() {
   if ((bytes_ > 0 || failing_) && !timer_->pending()) timer_->start(kCheckpointAfter, [this] { checkpoint(); });
 }
 
-bool DeferredSyncs::defer(const std::string& path, port::File& file, uint64_t offset, uint64_t end) {
+bool DeferredSyncs::defer(const std::string& path, port::File& file, uint64_t offset, uint64_t end,
+                          std::string last_write) {
   PH_ASSERT(offset > 0 && offset <= end, "the first bytes of a file are synced with its name");
   // While checkpoints fail, the syncs of the owners show whether the disk can store events.
   if (!enabled_ || failing_ || end - offset > kAppendMax || bytes_ >= kBytesMax) return false;
   // A file that can outlast the data directory must not depend on a copy in it.
   if (part_below(path, data_dir_).empty()) return false;
-  auto bytes = read_exactly(file, offset, end - offset);
+  auto bytes = last_write.size() == end - offset ? Result<std::string>(std::move(last_write))
+                                                 : read_exactly(file, offset, end - offset);
   if (!bytes) return false;
   const auto tracked = track(path, file, offset);
   if (!tracked) return false;

@@ -45,8 +45,8 @@ class DeferredSyncs {
 
   // --- disk thread
   /// Takes over the sync of [offset, end), which the present group has appended to committed bytes of `file`. Returns
-  /// false if the caller must sync the file.
-  bool defer(const std::string& path, port::File& file, uint64_t offset, uint64_t end);
+  /// false if the caller must sync the file. `last_write` spares a read if it is all of these bytes.
+  bool defer(const std::string& path, port::File& file, uint64_t offset, uint64_t end, std::string last_write = {});
   /// Adds the copies of the present group to its entries.
   void commit(port::WriteBatch& entries, bool synced);
   /// Forgets the copies of the present group, which has failed.

@@ -204,9 +204,12 @@ Result<> LogImpl::Part::write_out() {
 }
 
 Result<> LogImpl::finish(Part& part) {
-  PH_TRY(part.write_out());
   commit::DeferredSyncs* const deferred = part.is_new ? nullptr : deferred_syncs();
-  if (deferred && deferred->defer(path(part.segment), *part.file, part.offset, part.end)) return {};
+  std::string last_write =
+      deferred && part.buffer.size() <= commit::DeferredSyncs::kAppendMax ? part.buffer : std::string();
+  PH_TRY(part.write_out());
+  if (deferred && deferred->defer(path(part.segment), *part.file, part.offset, part.end, std::move(last_write)))
+    return {};
   PH_TRY(part.file->sync());
   if (part.is_new) PH_TRY(files_.sync_directory(options_.directory));
   return {};
