@@ -4,7 +4,8 @@
 // One budget for all connections limits two amounts:
 // - credit: bytes that a sender may send before earlier ones are processed. Busy senders, which need more as shown by
 //   NEED or by the use of their credit, share three quarters of the budget. All other connections share the last
-//   quarter and have a small credit to start with.
+//   quarter and have a small credit to start with. If the shares are too small for large frames, senders with a backlog
+//   pool them, and use the pool in turns.
 // - admission: a frame reserves its size from its first bytes until it is committed, dropped or refused. If there is no
 //   room, the connection is not read until its turn. This limit holds whatever credit was granted and however a peer
 //   uses it. Frames that are still arriving on the connections of one peer can use at most half of the budget, so a
@@ -36,6 +37,9 @@ class ReceiverMemory {
   static constexpr uint64_t kShareMin = 16 * 1024;  // first batch of a sender; with less, frames would be too small
   static constexpr uint64_t kRestMax = 64 * 1024;   // for connections that are not busy
   static constexpr Duration kBusyFor = std::chrono::seconds(2);
+  static constexpr uint64_t kTurnBytes = 256 * 1024;             // the largest batch of a sender
+  static constexpr Duration kTurnMax = std::chrono::seconds(1);  // for a turn, and for the wait before it
+  static constexpr uint64_t kFastRate = 2'500'000;  // bytes a second; a turn then takes a tenth of a second
 
   /// One connection. The caller must not move it between open() and close().
   class Account {
@@ -59,6 +63,12 @@ class ReceiverMemory {
     uint64_t used_ = 0;       // received since the last review()
     bool busy_ = false;
     Instant busy_at_{};
+    bool starved_ = false;  // it has sent NEED since its last credit
+    bool fast_ = false;     // its last frame has arrived at kFastRate
+    Instant frame_at_{};    // when the arriving frame was admitted
+    enum class Turn : uint8_t { none, awaited, due, running } turn_ = Turn::none;
+    Instant turn_at_{};       // of the last change of turn_
+    uint64_t turn_from_ = 0;  // received_ when its turn began
   };
 
   explicit ReceiverMemory(uint64_t budget) : budget_(budget) {}
@@ -74,9 +84,9 @@ class ReceiverMemory {
   // --- admission
   // Returns true if a frame of `size` may be read. Call it again if an admitted frame is larger than expected. If it
   // returns false, do not read from the connection until let_in() returns it.
-  bool admit(Account& account, uint64_t size);
+  bool admit(Account& account, uint64_t size, Instant now);
   /// Returns the next waiting connection whose frame is now admitted, or null.
-  Account* let_in();
+  Account* let_in(Instant now);
   /// The frame is complete; it uses `bytes` of memory until consumed(). Returns false if it began without any credit.
   bool received(Account& account, uint64_t bytes, Instant now);
   /// The frame had no events, or was not kept: releases its memory.
@@ -85,12 +95,14 @@ class ReceiverMemory {
   void consumed(uint64_t bytes);
 
   // --- credit
-  // The connection has more to send, as shown by NEED or by the use of its credit.
+  // The connection has sent NEED.
   void needs(Account& account, Instant now);
   /// Returns the cumulative credit to send, or nullopt if it has not changed enough. `consumed`: total bytes of the
   /// connection that were processed.
-  std::optional<uint64_t> grant(Account& account, uint64_t consumed);
-  /// Call about once per second. Returns true if the connection is no longer busy, which frees its share for others.
+  std::optional<uint64_t> grant(Account& account, uint64_t consumed, Instant now);
+  /// Returns the next connection whose turn has come, or null. Call grant() for it.
+  Account* next_turn(Instant now);
+  /// Call about once per second. Returns true if grant() may have credit for this or another connection now.
   bool look(Account& account, Instant now);
 
   uint64_t budget() const { return budget_; }
@@ -105,7 +117,10 @@ class ReceiverMemory {
  private:
   bool fits(uint64_t size) const { return in_memory_ == 0 || in_memory_ + size <= budget_; }
   bool within_half(const Account& account, uint64_t size) const;
-  void reserve(Account& account, uint64_t size);
+  void reserve(Account& account, uint64_t size, Instant now);
+  void mark_busy(Account& account, Instant now);
+  bool takes_turns(const Account& account) const;
+  void set_turn(Account& account, Account::Turn turn, Instant now);
   void set_reserved(Account& account, uint64_t size);
 
   const uint64_t budget_;
@@ -116,6 +131,8 @@ class ReceiverMemory {
   uint64_t waits_ = 0;
   uint64_t over_credit_ = 0;
   std::deque<Account*> waiting_;
+  std::deque<Account*> awaiting_turn_;
+  size_t turns_ = 0;                          // that are due or running
   std::map<std::string, uint64_t> arriving_;  // by peer: bytes reserved for arriving frames; no entry is 0
 };
 

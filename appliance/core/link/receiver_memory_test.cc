@@ -2,6 +2,7 @@
 
 #include <gtest/gtest.h>
 
+#include <algorithm>
 #include <list>
 #include <vector>
 
@@ -19,20 +20,46 @@ struct Memory {
   }
   /// Receives a complete frame of account i, which is admitted.
   bool frame(size_t i, uint64_t bytes) {
-    EXPECT_TRUE(memory.admit(all[i], bytes));
+    EXPECT_TRUE(memory.admit(all[i], bytes, now));
     return memory.received(all[i], bytes, now);
   }
   void consume(size_t i, uint64_t bytes) {
     memory.consumed(bytes);
     eaten[i] += bytes;
   }
-  std::optional<uint64_t> grant(size_t i) { return memory.grant(all[i], eaten[i]); }
+  std::optional<uint64_t> grant(size_t i) { return memory.grant(all[i], eaten[i], now); }
+  /// Returns the accounts that have got a turn.
+  std::vector<size_t> serve_turns() {
+    std::vector<size_t> served;
+    while (Account* next = memory.next_turn(now)) grant(served.emplace_back(static_cast<size_t>(next - all.data())));
+    return served;
+  }
+  /// Account i sends all of its credit in one frame that takes this long, and has more.
+  void exhaust(size_t i, Duration arrival = {}) {
+    const uint64_t bytes = left(i);
+    EXPECT_TRUE(memory.admit(all[i], bytes, now));
+    EXPECT_TRUE(memory.received(all[i], bytes, now + arrival));
+    memory.needs(all[i], now);
+    consume(i, bytes);
+    grant(i);
+  }
   uint64_t left(size_t i) const { return all[i].granted() - all[i].received(); }
 
   ReceiverMemory memory;
   std::vector<Account> all;
   std::vector<uint64_t> eaten;
-  Instant now{};
+  Instant now{1h};
+};
+
+/// A thousand busy senders with their shares of the default budget.
+struct Crowd : Memory {
+  static constexpr size_t kSenders = 1000;
+  static constexpr uint64_t kShare = 36 * kMiB / kSenders;
+
+  Crowd() : Memory(48 * kMiB, kSenders) {
+    for (Account& account : all) memory.needs(account, now);
+    for (size_t i = 0; i < kSenders; ++i) EXPECT_EQ(grant(i), kShare);
+  }
 };
 
 }  // namespace
@@ -90,15 +117,15 @@ TEST(ReceiverMemory, a_share_goes_back_after_two_seconds_without_use) {
 
 TEST(ReceiverMemory, what_finds_no_room_is_let_in_in_turn) {
   Memory m(100, 4);
-  EXPECT_TRUE(m.memory.admit(m.all[0], 80));
-  EXPECT_FALSE(m.memory.admit(m.all[1], 30));
-  EXPECT_FALSE(m.memory.admit(m.all[2], 10)) << "it would fit, and is behind one that does not";
-  EXPECT_EQ(m.memory.let_in(), nullptr);
+  EXPECT_TRUE(m.memory.admit(m.all[0], 80, m.now));
+  EXPECT_FALSE(m.memory.admit(m.all[1], 30, m.now));
+  EXPECT_FALSE(m.memory.admit(m.all[2], 10, m.now)) << "it would fit, and is behind one that does not";
+  EXPECT_EQ(m.memory.let_in(m.now), nullptr);
   m.memory.received(m.all[0], 80, m.now);
   m.memory.consumed(80);
-  EXPECT_EQ(m.memory.let_in(), &m.all[1]);
-  EXPECT_EQ(m.memory.let_in(), &m.all[2]);
-  EXPECT_EQ(m.memory.let_in(), nullptr);
+  EXPECT_EQ(m.memory.let_in(m.now), &m.all[1]);
+  EXPECT_EQ(m.memory.let_in(m.now), &m.all[2]);
+  EXPECT_EQ(m.memory.let_in(m.now), nullptr);
   EXPECT_EQ(m.memory.in_memory(), 40u);
   EXPECT_EQ(m.memory.waits(), 2u);
 }
@@ -110,33 +137,33 @@ TEST(ReceiverMemory, frames_that_a_peer_only_announces_leave_half_of_it_to_the_o
   for (Account& account : greedy) memory.open(account, "greedy");
   memory.open(other, "other");
   size_t admitted = 0;
-  for (Account& account : greedy) admitted += memory.admit(account, 16 * kMiB);
+  for (Account& account : greedy) admitted += memory.admit(account, 16 * kMiB, {});
   EXPECT_EQ(admitted, 1U);
-  EXPECT_TRUE(memory.admit(other, 16 * kMiB)) << "it does not wait behind them";
-  EXPECT_EQ(memory.let_in(), nullptr);
+  EXPECT_TRUE(memory.admit(other, 16 * kMiB, {})) << "it does not wait behind them";
+  EXPECT_EQ(memory.let_in({}), nullptr);
   memory.finished(greedy[0]);
-  EXPECT_EQ(memory.let_in(), &greedy[1]) << "the next of that peer";
+  EXPECT_EQ(memory.let_in({}), &greedy[1]) << "the next of that peer";
 }
 
 TEST(ReceiverMemory, a_frame_larger_than_all_of_it_is_let_in_alone) {
   Memory m(100, 2);
-  EXPECT_TRUE(m.memory.admit(m.all[0], 20));
-  EXPECT_FALSE(m.memory.admit(m.all[1], 5000));
+  EXPECT_TRUE(m.memory.admit(m.all[0], 20, m.now));
+  EXPECT_FALSE(m.memory.admit(m.all[1], 5000, m.now));
   m.memory.finished(m.all[0]);
-  EXPECT_EQ(m.memory.let_in(), &m.all[1]);
+  EXPECT_EQ(m.memory.let_in(m.now), &m.all[1]);
 }
 
 TEST(ReceiverMemory, who_is_gone_waits_for_nothing_and_holds_only_what_is_not_consumed) {
   Memory m(100, 3);
-  EXPECT_TRUE(m.memory.admit(m.all[0], 60));
+  EXPECT_TRUE(m.memory.admit(m.all[0], 60, m.now));
   m.memory.received(m.all[0], 60, m.now);
-  EXPECT_TRUE(m.memory.admit(m.all[0], 40));
-  EXPECT_FALSE(m.memory.admit(m.all[1], 30));
-  EXPECT_FALSE(m.memory.admit(m.all[2], 10));
+  EXPECT_TRUE(m.memory.admit(m.all[0], 40, m.now));
+  EXPECT_FALSE(m.memory.admit(m.all[1], 30, m.now));
+  EXPECT_FALSE(m.memory.admit(m.all[2], 10, m.now));
   m.memory.close(m.all[1]);
   m.memory.close(m.all[0]);
   EXPECT_EQ(m.memory.in_memory(), 60u) << "its group is still being written";
-  EXPECT_EQ(m.memory.let_in(), &m.all[2]);
+  EXPECT_EQ(m.memory.let_in(m.now), &m.all[2]);
   m.memory.consumed(60);
   EXPECT_EQ(m.memory.in_memory(), 10u);
 }
@@ -148,6 +175,44 @@ TEST(ReceiverMemory, a_frame_without_credit_is_told_of_and_one_that_goes_over_it
   EXPECT_TRUE(m.frame(0, 17 * kMiB)) << "it could not be cut";
   EXPECT_EQ(m.memory.over_credit(), 2u);
   EXPECT_FALSE(m.frame(0, 1));
+}
+
+TEST(ReceiverMemory, senders_with_a_backlog_take_turns_with_large_frames_and_no_more_credit_in_all) {
+  Crowd m;
+  for (size_t i = 0; i < m.kSenders; ++i) m.exhaust(i);
+  std::vector<int> turns(m.kSenders);
+  for (int round = 0; round < 50; ++round) {
+    const std::vector<size_t> served = m.serve_turns();
+    EXPECT_EQ(served.size(), 36 * kMiB / ReceiverMemory::kTurnBytes);
+    for (const size_t i : served) EXPECT_EQ(m.left(i), ReceiverMemory::kTurnBytes);
+    for (const size_t i : served) ++turns[i], m.exhaust(i);
+  }
+  EXPECT_LE(std::ranges::max(turns) - std::ranges::min(turns), 1);
+}
+
+TEST(ReceiverMemory, a_sender_on_a_slow_link_keeps_its_share_and_a_lone_backlog_does_not_wait) {
+  Crowd m;
+  m.exhaust(0, 100ms);
+  EXPECT_EQ(m.left(0), m.kShare);
+  m.exhaust(1);
+  EXPECT_EQ(m.serve_turns(), std::vector<size_t>{1});
+}
+
+TEST(ReceiverMemory, a_turn_that_is_not_used_delays_the_others_for_a_second) {
+  Crowd m;
+  for (const size_t i : {0U, 1U, 2U}) m.exhaust(i);
+  EXPECT_EQ(m.serve_turns(), std::vector<size_t>{0});
+  m.memory.close(m.all[2]);
+  m.now += 999ms;
+  EXPECT_FALSE(m.memory.look(m.all[1], m.now));
+  EXPECT_EQ(m.grant(1), std::nullopt);
+  m.now += 1ms;
+  EXPECT_TRUE(m.memory.look(m.all[1], m.now));
+  m.grant(1);
+  EXPECT_GE(m.left(1), m.kShare);
+  EXPECT_TRUE(m.memory.look(m.all[0], m.now));
+  m.exhaust(1);
+  EXPECT_EQ(m.serve_turns(), std::vector<size_t>{1});
 }
 
 /// Senders use all of their credit, some without ever sending NEED, and the receiver consumes in groups. The budget
@@ -176,12 +241,13 @@ TEST(ReceiverMemory, many_greedy_senders_stay_within_it_and_all_get_on) {
           continue;
         }
         next[i] = std::min<uint64_t>(m.left(i), 1 + random.below(256 * kKiB));
-        if (m.memory.admit(m.all[i], next[i])) whole(i);
+        if (m.memory.admit(m.all[i], next[i], m.now)) whole(i);
         ASSERT_LE(m.memory.in_memory(), budget) << "seed " << seed;
       }
       for (; !kept.empty(); kept.pop_front()) m.consume(kept.front().first, kept.front().second);
-      while (Account* in = m.memory.let_in()) whole(static_cast<size_t>(in - m.all.data()));
+      while (Account* in = m.memory.let_in(m.now)) whole(static_cast<size_t>(in - m.all.data()));
       for (size_t i = 0; i < count; ++i) m.grant(i), m.memory.look(m.all[i], m.now);
+      m.serve_turns();
     }
     for (size_t i = 0; i < count; ++i) EXPECT_GT(got[i], 400 * kKiB) << "seed " << seed << ", sender " << i;
     EXPECT_LE(m.memory.peak(), budget);

@@ -176,7 +176,7 @@ class LinkServer::Session : public port::ConnectionHandler,
     last_input_ = server_.loop_.now();
     connection_->pause_reading(false);
   }
-  /// Returns true if the connection is no longer busy, which frees its share of the memory for others.
+  /// Returns true if the connection has given up its share of the memory, or its turn.
   bool became_idle(Instant now) { return !closing_ && memory_->look(account_, now); }
   void check_time(Instant now) {
     const Peers* const peers = server_.options_.peers;
@@ -263,7 +263,8 @@ class LinkServer::Session : public port::ConnectionHandler,
     if (closing_ || !got_.hello) return;
     for (auto& [stream, ack] : acks_) send_ack(ack);
     acks_.clear();
-    if (const auto credit = memory_->grant(account_, account_.consumed)) send(link::Credit{*credit});
+    if (const auto credit = memory_->grant(account_, account_.consumed, server_.loop_.now()))
+      send(link::Credit{*credit});
   }
 
  private:
@@ -279,7 +280,7 @@ class LinkServer::Session : public port::ConnectionHandler,
     if (const auto* frame = std::get_if<link::Frame>(&decoded.frame))
       if (const auto* events = std::get_if<link::Events>(frame); events && events->codec == link::codecs::zstd)
         size += std::min<uint64_t>(link::Decompressor::content_size(events->packed.view()), limits::kFrameMax);
-    if (account_.admitted_size() >= size || memory_->admit(account_, size)) return true;
+    if (account_.admitted_size() >= size || memory_->admit(account_, size, last_input_)) return true;
     connection_->pause_reading(true);
     return false;
   }
@@ -723,9 +724,11 @@ Staging::Senders LinkServer::asked() const {
   return out;
 }
 
-/// Continues connections whose frames now have memory.
+/// Continues connections whose frames now have memory, or whose turn has come.
 void LinkServer::let_in() {
-  while (auto* account = memory_->let_in()) static_cast<Session::Account*>(account)->session.read_on();
+  const Instant now = loop_.now();
+  while (auto* account = memory_->let_in(now)) static_cast<Session::Account*>(account)->session.read_on();
+  while (auto* account = memory_->next_turn(now)) static_cast<Session::Account*>(account)->session.flush();
 }
 
 void LinkServer::tick() {
