@@ -147,7 +147,7 @@ void Monitor::update_alarms() {
 void Monitor::watch_alarms() {
   api_.sample();
   memory_.sample();
-  if (io::is_appliance()) differences_.sample(parts_.loop.now());
+  if (io::is_appliance()) differences_.sample(parts_.assembly.settings()->system, parts_.loop.now());
   parts_.store.trouble() ? spare_inodes_.release() : spare_inodes_.refill();
   if (const auto settings = parts_.assembly.settings(); !settings->upstreams.empty())
     io::keep_spare_space(io::store_directory(settings->node.data_dir));

@@ -14,7 +14,6 @@
 #include "host/helper/durable_file.h"
 #include "host/system/network_model.h"
 #include "host/system/places.h"
-#include "io/config_file.h"
 
 namespace ph::host {
 namespace {
@@ -95,15 +94,10 @@ RunningMachine read_running_machine(const settings::System& system) {
   return out;
 }
 
-settings::System configured_system() {
-  return settings::parse_system(io::read_config_text(std::string(kConfiguration)).value_or(""))
-      .value_or(settings::System{});
-}
-
-void DifferenceWatch::sample(Instant now) {
+void DifferenceWatch::sample(const std::optional<settings::System>& configured, Instant now) {
   if (sampled_ && now - *sampled_ < kInterval) return;
   sampled_ = now;
-  const settings::System system = configured_system();
+  const settings::System system = configured.value_or(settings::System{});
   const MachineDifferences present = compare_machine(system, read_running_machine(system));
   lasting_ = present;
   std::erase_if(lasting_, [this](const auto& one) { return !previous_.contains(one.first); });

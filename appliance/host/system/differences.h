@@ -35,16 +35,14 @@ MachineDifferences compare_machine(const settings::System& system, const Running
 MachineDifferences absent_cards(const settings::System& system, const RunningMachine& machine);
 
 RunningMachine read_running_machine(const settings::System& system);
-/// Returns [system] of the appliance's configuration; without a valid one, the defaults.
-settings::System configured_system();
 
 /// Reports the differences that last, because networkd needs some seconds after a boot or a change.
 class DifferenceWatch {
  public:
   static constexpr Duration kInterval = std::chrono::seconds(10);
 
-  /// Compares this machine if the interval is over.
-  void sample(Instant now);
+  /// Compares this machine with the settings in use, if the interval is over.
+  void sample(const std::optional<settings::System>& configured, Instant now);
   const MachineDifferences& lasting() const { return lasting_; }
 
  private:

@@ -11,6 +11,7 @@
 #include "codec/json/read.h"
 #include "host/helper/command.h"
 #include "host/helper/durable_file.h"
+#include "host/inventory/configured_system.h"
 #include "host/system/differences.h"
 #include "host/system/node_units.h"
 #include "host/system/places.h"

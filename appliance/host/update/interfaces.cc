@@ -14,11 +14,10 @@
 #include <sstream>
 
 #include "base/log.h"
-#include "core/settings/system.h"
 #include "host/helper/command.h"
 #include "host/helper/durable_file.h"
+#include "host/inventory/configured_system.h"
 #include "host/update/versions.h"
-#include "io/config_file.h"
 
 namespace ph::update {
 namespace {
@@ -58,8 +57,7 @@ void store_interfaces(const Machine& machine, const std::string& version, const 
 /// Returns the cards with static addresses, about which networkd logs nothing after their start.
 LinkStates static_interfaces() {
   LinkStates out;
-  const std::string text = io::read_config_text("/etc/posthouse/posthouse.toml").value_or("");
-  const settings::System system = settings::parse_system(text).value_or(settings::System{});
+  const settings::System system = host::configured_system();
   for (const settings::Interface& own : system.interfaces)
     if (!own.addresses.empty()) out[own.id()] = LinkState::present;
   return out;
