@@ -126,32 +126,31 @@ members::Record stored_membership(const std::string& data_dir) {
   return members::read_record(files, data_dir).value_or(members::Record{});
 }
 
-}  // namespace
+struct MachineSettings {
+  settings::Settings settings;  // always with [system]
+  std::string fault;            // as of MachinePlan
+};
 
-std::string merged_keys(const std::vector<std::string>& configured, std::string_view local) {
-  std::string out;
-  std::set<std::string, std::less<>> seen;
-  auto add = [&](std::string_view line) {
-    while (!line.empty() && (line.back() == '\r' || line.back() == ' ')) line.remove_suffix(1);
-    if (line.empty() || line[0] == '#' || !seen.insert(std::string(line)).second) return;
-    out.append(line).append("\n");
-  };
-  for (const std::string& key : configured) add(key);
-  while (!local.empty()) add(take_line(local));
+MachineSettings parse_machine(std::string_view configuration, const std::string& hostname) {
+  MachineSettings out;
+  settings::Outcome outcome = settings::parse(configuration, hostname);
+  if (outcome.settings) {
+    out.settings = std::move(*outcome.settings);
+  } else {
+    std::erase_if(outcome.diagnostics, [](const auto& d) { return d.severity != settings::Severity::error; });
+    out.fault = outcome.to_string("posthouse.toml");
+    out.settings.system = settings::parse_system(configuration);
+    out.settings.node.name = hostname;
+  }
+  if (!out.settings.system) out.settings.system.emplace();
   return out;
 }
 
-MachinePlan plan_machine(std::string_view configuration, const LocalState& local) {
+MachinePlan plan_parsed(const MachineSettings& parsed, const LocalState& local) {
+  const settings::Settings& settings = parsed.settings;
+  const settings::System system = with_present_names(*settings.system, local.card_facts);
   MachinePlan plan;
-  settings::Outcome outcome = settings::parse(configuration, local.hostname);
-  if (!outcome.settings) {
-    std::erase_if(outcome.diagnostics, [](const auto& d) { return d.severity != settings::Severity::error; });
-    plan.fault = outcome.to_string("posthouse.toml");
-    outcome.settings.emplace().system = settings::parse_system(configuration);
-    outcome.settings->node.name = local.hostname;
-  }
-  const settings::Settings& settings = *outcome.settings;
-  const settings::System system = with_present_names(settings.system.value_or(settings::System{}), local.card_facts);
+  plan.fault = parsed.fault;
   plan.hostname = hostname_of(settings);
   plan.firewall =
       firewall_ruleset(settings, local.membership ? local.membership(settings.node.data_dir) : members::Record{});
@@ -173,6 +172,25 @@ MachinePlan plan_machine(std::string_view configuration, const LocalState& local
     plan.files.push_back({std::string(kCaBundle), bundle + "\n"});
   }
   return plan;
+}
+
+}  // namespace
+
+std::string merged_keys(const std::vector<std::string>& configured, std::string_view local) {
+  std::string out;
+  std::set<std::string, std::less<>> seen;
+  auto add = [&](std::string_view line) {
+    while (!line.empty() && (line.back() == '\r' || line.back() == ' ')) line.remove_suffix(1);
+    if (line.empty() || line[0] == '#' || !seen.insert(std::string(line)).second) return;
+    out.append(line).append("\n");
+  };
+  for (const std::string& key : configured) add(key);
+  while (!local.empty()) add(take_line(local));
+  return out;
+}
+
+MachinePlan plan_machine(std::string_view configuration, const LocalState& local) {
+  return plan_parsed(parse_machine(configuration, local.hostname), local);
 }
 
 LocalState read_local_state(const std::string& root) {
@@ -216,12 +234,13 @@ Result<> apply_system(const std::string& configuration_file) {
   Steps steps;
   auto text = io::read_config_text(configuration_file);
   if (!text) steps.fail(text.error().to_string());
-  const settings::System system = settings::parse_system(text.value_or("")).value_or(settings::System{});
+  const MachineSettings parsed = parse_machine(text.value_or(""), default_hostname(""));
+  const settings::System& system = *parsed.settings.system;
   // udev loads the drivers and renames the cards.
   if (needs_card_order(stored_guest_network("")) || !cards_are_unchanged(system, read_card_facts("")))
     wait_for_devices();
   const LocalState local = read_local_state("");
-  const MachinePlan plan = plan_machine(text ? *text : std::string(), local);
+  const MachinePlan plan = plan_parsed(parsed, local);
   if (!plan.fault.empty() && applied) return fail(system_errors::invalid, "nothing was changed\n" + plan.fault);
   if (!plan.fault.empty()) steps.fail(plan.fault);
   if (auto loaded = load_firewall(plan.firewall); !loaded) {
