@@ -16,7 +16,6 @@
 #include "core/settings/parse.h"
 #include "core/settings/sections.h"
 #include "host/helper/command.h"
-#include "host/helper/durable_file.h"
 #include "host/system/cards.h"
 #include "host/system/places.h"
 #include "host/system/status_page.h"
@@ -130,7 +129,10 @@ class Console {
 
   bool network() {
     settings::Interface own;
-    const std::vector<std::string> devices = network_devices();
+    const CardFacts cards = read_card_facts("");
+    std::vector<std::string> devices;
+    for (const auto& [name, mac] : cards.present)
+      if (settings::parse_mac(mac)) devices.push_back(name);  // tunnels and CAN ports have none
     if (devices.empty()) {
       print("This machine has no network device.\n");
       return true;
@@ -140,8 +142,7 @@ class Console {
     own.name = ask("\nDevice [" + devices[0] + "]: ");
     if (own.name.empty()) own.name = devices[0];
     // If the settings of this name follow a renamed card, the name would not select the chosen one.
-    if (const CardFacts cards = read_card_facts("");
-        cards.present.contains(own.name) && !renamed_cards({.interfaces = {own}}, cards).empty())
+    if (cards.present.contains(own.name) && !renamed_cards({.interfaces = {own}}, cards).empty())
       own.mac = cards.present.at(std::exchange(own.name, {}));
     std::vector<std::string> dns;
     if (const std::string address = ask("Address with prefix length, like 192.0.2.10/24; empty for DHCP: ");
@@ -163,19 +164,6 @@ class Console {
         run_command({"posthouse", "config", "apply", "--no-confirm"}, {.input = changed, .timeout = kApplyTimeout});
     print(applied ? applied->output + applied->errors : applied.error().to_string() + "\n");
     return true;
-  }
-  static std::string fact(const std::filesystem::directory_entry& device, const char* name) {
-    return read_file((device.path() / name).string(), 4096).value_or(std::string());
-  }
-  /// Returns the Ethernet devices that the configuration did not create: VLANs and bonds have a DEVTYPE.
-  static std::vector<std::string> network_devices() {
-    std::vector<std::string> out;
-    std::error_code failed;
-    for (const auto& entry : std::filesystem::directory_iterator("/sys/class/net", failed))
-      if (fact(entry, "type") == "1\n" && fact(entry, "uevent").find("DEVTYPE=") == std::string::npos)
-        out.push_back(entry.path().filename().string());
-    std::ranges::sort(out);
-    return out;
   }
 
   bool add_key() {
