@@ -173,9 +173,8 @@ Result<ReadBackup> read_backup(const BackupOptions& o, int descriptor) {
 /// Restores SSH keys, network files and identity. Returns a note for the operator.
 Result<std::string> restore_machine(const BackupOptions& o, host::NodeFiles files) {
   // Only on request, because the next `ssh` of a script refuses a machine whose host keys have changed.
-  const auto is_host_key = [](const host::BackupFile& file) { return file.path.starts_with("ssh/"); };
-  const bool host_keys = std::ranges::any_of(files.machine, is_host_key);
-  if (!o.host_keys) std::erase_if(files.machine, is_host_key);
+  const bool host_keys = std::ranges::any_of(files.machine, host::is_host_key);
+  if (!o.host_keys) std::erase_if(files.machine, host::is_host_key);
   const char* note = o.host_keys ? "\nThe backup has no SSH host keys; `backup --private-keys` includes them." : "";
   if (host_keys)
     note = o.host_keys ? "\nThis machine now has the SSH host keys of the backup."

@@ -83,11 +83,7 @@ Result<host::NodeFiles> files_in_body(host::HelperRequest& request) {
 
 /// sshd reads its keys only at its start. Open connections, such as that of this restore, outlast its restart.
 Result<> use_host_keys(const host::NodeFiles& files) {
-  const auto is_host_key = [](const host::BackupFile& saved) {
-    const auto file = host::machine_file({.root = "", .data_dir = "", .appliance = io::is_appliance()}, saved.path);
-    return file && file->part == host::MachineFile::Part::host_key;
-  };
-  if (std::ranges::any_of(files.machine, is_host_key))
+  if (io::is_appliance() && std::ranges::any_of(files.machine, host::is_host_key))
     PH_TRY(host::run_checked({"systemctl", "try-restart", "ssh.service"}));
   return {};
 }

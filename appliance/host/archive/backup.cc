@@ -105,6 +105,11 @@ Result<NodeFiles> node_files_of(const json::object& document) {
   return out;
 }
 
+bool is_host_key(const BackupFile& saved) {
+  const auto file = machine_file({.root = "", .data_dir = "", .appliance = true}, saved.path);
+  return file && file->part == MachineFile::Part::host_key;
+}
+
 Result<std::vector<std::string>> restore_machine_files(const NodeFiles& files, const std::string& data_dir) {
   const MachinePlaces places{"", data_dir, io::is_appliance()};
   std::vector<std::string> skipped;

@@ -39,6 +39,8 @@ boost::json::object to_json(const NodeFiles& files);
 /// Errors: archive.damaged, also for a path that leaves the directory.
 Result<NodeFiles> node_files_of(const boost::json::object& document);
 
+/// Returns true if this element of NodeFiles::machine is an SSH host key of an appliance.
+bool is_host_key(const BackupFile& saved);
 /// Writes NodeFiles::machine. Returns the names of the files that this kind of machine does not have.
 Result<std::vector<std::string>> restore_machine_files(const NodeFiles& files, const std::string& data_dir);
 
