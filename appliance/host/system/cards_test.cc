@@ -9,6 +9,7 @@
 #include "host/inventory/inventory.h"
 #include "host/system/differences.h"
 #include "host/system/machine.h"
+#include "host/system/running_routes.h"
 #include "support/test_files.h"
 
 namespace ph::host {
@@ -129,6 +130,35 @@ TEST(MachineComparison, names_an_absent_card_a_missing_address_and_a_wrong_mtu) 
   EXPECT_EQ(compare_machine(system_of(kOneCard), machine), MachineDifferences());
   machine.apply_fault = "firewall: no memory";
   EXPECT_THAT(compare_machine(system_of(kOneCard), machine)["system"], testing::EndsWith("firewall: no memory"));
+}
+
+TEST(MachineComparison, names_a_missing_route_and_an_unused_name_server) {
+  const settings::System system =
+      system_of(std::string("[system]\ndns = [\"9.9.9.9#dns.quad9.net\"]\n") + kOneCard + R"(
+gateway = "10.0.2.2"
+gateway6 = "2001:db8::1"
+route = [{ to = "10.30.0.0/16" }]
+)");
+  const std::string zero(32, '0');
+  const auto differences = [&](const std::string& ipv4, const std::string& ipv6, const char* server) {
+    const RunningLink link{true, 1400, {"10.0.2.15/24", "2001:db8::15/64"}, parse_running_routes(ipv4, ipv6)["enp0s2"]};
+    return compare_machine(system, {{.present = {{"enp0s2", kFirstMac}}, .known = {}},
+                                    {{"enp0s2", link}},
+                                    "",
+                                    {security::parse_address(server).value()}});
+  };
+  const std::string gateway = "enp0s2\t00000000\t0202000A\t0003\t0\t0\t0\t00000000\t0\t0\t0\n";
+  const std::string other_gateway = "enp0s2\t00000000\t0302000A\t0003\t0\t0\t0\t00000000\t0\t0\t0\n";
+  const std::string plant = "enp0s2\t00001E0A\t00000000\t0001\t0\t0\t0\t0000FFFF\t0\t0\t0\n";
+  const std::string gateway6 =
+      zero + " 00 " + zero + " 00 20010db8000000000000000000000001 00000400 00000001 00000000 00000003   enp0s2\n";
+  EXPECT_EQ(differences(gateway + plant, gateway6, "9.9.9.9"), MachineDifferences());
+  EXPECT_EQ(differences(other_gateway + plant, gateway6, "9.9.9.9")["interface enp0s2"],
+            "it lacks the route to 0.0.0.0/0 via 10.0.2.2");
+  EXPECT_EQ(differences(gateway, gateway6, "9.9.9.9")["interface enp0s2"], "it lacks the route to 10.30.0.0/16");
+  EXPECT_THAT(differences(gateway + plant, "", "9.9.9.9")["interface enp0s2"], testing::HasSubstr("/0 via 2001:db8:"));
+  EXPECT_EQ(differences(gateway + plant, gateway6, "10.0.2.3"),
+            (MachineDifferences{{"name server 9.9.9.9#dns.quad9.net", "the machine does not use it"}}));
 }
 
 }  // namespace

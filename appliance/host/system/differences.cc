@@ -11,15 +11,18 @@
 #include "base/join.h"
 #include "base/number_text.h"
 #include "base/printable.h"
+#include "base/saved_text.h"
 #include "host/helper/durable_file.h"
-#include "host/system/network_model.h"
 #include "host/system/places.h"
+#include "host/system/running_routes.h"
 
 namespace ph::host {
 namespace {
 
 constexpr size_t kFactMax = 64UL * 1024;
+constexpr size_t kRouteTableMax = 4UL << 20;
 constexpr size_t kFaultShown = 400;
+constexpr const char* kUsedNameServers = "/run/systemd/resolve/resolv.conf";
 
 /// Returns null if the machine has no such device.
 const RunningLink* link_of(const NetworkDevice& device, const std::map<std::string, std::string>& renamed,
@@ -43,8 +46,26 @@ std::string link_difference(const NetworkDevice& device, const RunningLink& link
     };
     if (std::ranges::none_of(link.addresses, is_wanted)) return "it lacks the address " + wanted;
   }
+  for (const NetworkRoute& route : device.routes) {
+    const auto is_wanted = [&](const NetworkRoute& own) {
+      return own.to.prefix == route.to.prefix && own.to.contains(route.to.base) && own.via == route.via;
+    };
+    if (std::ranges::none_of(link.routes, is_wanted))
+      return fmt::format("it lacks the route to {}{}", security::to_string(route.to),
+                         route.via ? " via " + route.via->to_string() : "");
+  }
   if (device.mtu && *device.mtu != link.mtu) return fmt::format("its MTU is {} instead of {}", link.mtu, *device.mtu);
   return {};
+}
+
+std::vector<security::Address> used_name_servers() {
+  constexpr std::string_view key = "nameserver ";
+  const std::string text = read_file(kUsedNameServers, kFactMax).value_or("");
+  std::vector<security::Address> out;
+  for (std::string_view rest = text; !rest.empty();)
+    if (const std::string_view line = take_line(rest); line.starts_with(key))
+      if (const auto address = security::parse_address(line.substr(key.size()))) out.push_back(*address);
+  return out;
 }
 
 }  // namespace
@@ -69,13 +90,19 @@ MachineDifferences compare_machine(const settings::System& system, const Running
     const std::string text = link ? link_difference(device, *link) : "it was not created";
     if (!text.empty()) out.emplace("interface " + device.id, text);
   }
+  for (const std::string& server : system.dns) {
+    const auto address = security::parse_address(server.substr(0, server.find('#')));
+    if (address && std::ranges::count(machine.name_servers, *address) == 0)
+      out["name server " + server] = "the machine does not use it";
+  }
   if (!machine.apply_fault.empty())
     out["system"] = "the settings were applied only in part: " + printable(machine.apply_fault.substr(0, kFaultShown));
   return out;
 }
 
 RunningMachine read_running_machine(const settings::System& system) {
-  RunningMachine out{read_card_facts(""), {}, read_file(std::string(kApplyFault), kFactMax).value_or("")};
+  RunningMachine out{
+      read_card_facts(""), {}, read_file(std::string(kApplyFault), kFactMax).value_or(""), used_name_servers()};
   std::error_code missing;
   for (const auto& entry : std::filesystem::directory_iterator("/sys/class/net", missing)) {
     const auto number = [&](const char* file) {
@@ -85,6 +112,9 @@ RunningMachine read_running_machine(const settings::System& system) {
     out.links[entry.path().filename()] = {number("carrier") == 1, number("mtu"), {}};
   }
   for (auto& [name, address] : own_addresses()) out.links[name].addresses.push_back(std::move(address));
+  for (auto& [name, routes] : parse_running_routes(read_file("/proc/net/route", kRouteTableMax).value_or(""),
+                                                   read_file("/proc/net/ipv6_route", kRouteTableMax).value_or("")))
+    out.links[name].routes = std::move(routes);
   // networkd also matches the alternative names of a card, such as enp0s18 for ens18.
   for (const NetworkDevice& device : configured_devices(system)) {
     std::array<char, IF_NAMESIZE> name{};

@@ -11,6 +11,7 @@
 #include "base/time.h"
 #include "core/settings/system.h"
 #include "host/system/cards.h"
+#include "host/system/network_model.h"
 
 namespace ph::host {
 
@@ -21,12 +22,14 @@ struct RunningLink {
   bool carrier = false;
   uint32_t mtu = 0;
   std::vector<std::string> addresses;  // with their prefix length
+  std::vector<NetworkRoute> routes{};
 };
 
 struct RunningMachine {
   CardFacts cards;
-  std::map<std::string, RunningLink> links;  // by name, with VLANs and bonds
-  std::string apply_fault;                   // of the last `system apply`
+  std::map<std::string, RunningLink> links;       // by name, with VLANs and bonds
+  std::string apply_fault;                        // of the last `system apply`
+  std::vector<security::Address> name_servers{};  // that systemd-resolved uses
 };
 
 /// Pure.

@@ -291,8 +291,8 @@ constexpr AlarmKind kAlarmKinds[] = {
      "refused.",
      "Check the URL, the network and broker.jwt.jwks_ca."},
     {"machine_differs", Severity::warning,
-     "The appliance differs from its table [system]: a card is absent, an interface lacks its address or MTU, or a "
-     "setting could not be applied.",
+     "The appliance differs from its table [system]: a card is absent, an interface lacks its address, route or "
+     "MTU, a name server is not in use, or a setting could not be applied.",
      "Insert the card, or correct `name` or `mac` in its system.interface. For other differences, `posthouse log show "
      "--all` has the reason."},
     {"machine_moved", Severity::warning,
