@@ -28,6 +28,7 @@
 #include "host/system/machine.h"
 #include "host/system/places.h"
 #include "host/system/reset.h"
+#include "host/system/reset_state.h"
 #include "host/system/uplink_watch.h"
 #include "host/update/data_partition.h"
 #include "host/update/machine.h"
@@ -248,18 +249,17 @@ int recovery_key(const SystemOptions& o) {
 }
 
 /// Names what a reset deletes. Returns whether events would be lost, or may be.
-bool describe_reset(const SystemOptions& o, host::Reset what) {
+bool describe_reset(host::Reset what, std::string_view status) {
   if (what == host::Reset::config) {
     fmt::print("The configuration and its revisions are deleted. Events, certificates and SSH keys stay.\n");
     return false;
   }
-  const auto answer = io::ask_api(o.socket, {.target = "/api/v5/status"});
-  const auto unsent = answer && answer->status == 200 ? host::unsent_events(answer->body) : std::nullopt;
+  const auto unsent = host::unsent_events(status);
   fmt::print("{} deleted, with MQTT sessions, retained messages and received files.\n",
              what == host::Reset::all ? "The configuration, all keys and all data are" : "All data are");
   if (what == host::Reset::state)
     fmt::print("The configuration, users, rules, bans and the enrolment stay{}.\n",
-               unsent ? "" : "; users, rules and bans only if the store is undamaged");
+               unsent ? "" : ". If the store is unreadable, nothing is deleted");
   if (!unsent)
     fmt::print("The node does not run, so the number of events that would be lost is unknown.\n");
   else
@@ -272,7 +272,13 @@ int reset_machine(const SystemOptions& o) {
   const auto what = host::parse_reset(o.what);
   if (!what) return report_error(kInvalid, {"system.bad_input", "reset config, state or all, not " + o.what});
   if (const auto refused = foreign_machine()) return report_error(kFailed, *refused);
-  const bool loses = describe_reset(o, *what);
+  const auto answer = io::ask_api(o.socket, {.target = "/api/v5/status"});
+  const std::string status = answer && answer->status == 200 ? answer->body : "";
+  if (*what == host::Reset::state && host::waits_with_damaged_store(status))
+    return report_error(kFailed, {"system.store_damaged",
+                                  "nothing was changed: users, rules and bans cannot be read from the damaged store; " +
+                                      std::string(host::kUnreadableStoreRemedy)});
+  const bool loses = describe_reset(*what, status);
   // A machine that needs a reset may be unable to tell. The error is printed, and the administrator decides.
   if (*what == host::Reset::all) perform("reset-keys", {}, -1, false);
   std::fflush(stdout);  // the restart can end the connection

@@ -11,9 +11,7 @@
 #include "store/commit/write_copies.h"
 
 namespace ph::io {
-namespace {
 
-/// Does nothing if the directory does not exist or belongs to root.
 Result<> continue_as_owner(const std::string& directory) {
   struct stat found{};
   if (::geteuid() != 0 || ::stat(directory.c_str(), &found) != 0 || found.st_uid == 0) return {};
@@ -24,8 +22,6 @@ Result<> continue_as_owner(const std::string& directory) {
     return {};
   return fail_errno("io.owner", directory + ": cannot continue as its owner", errno);
 }
-
-}  // namespace
 
 Result<std::unique_ptr<LevelStore>> open_stopped_store(const std::string& data_dir) {
   PH_TRY(continue_as_owner(data_dir));

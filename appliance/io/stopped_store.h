@@ -9,6 +9,9 @@
 
 namespace ph::io {
 
+/// Gives up root for the owner of the directory. Does nothing if that does not exist or belongs to root.
+Result<> continue_as_owner(const std::string& directory);
+
 /// Opens the store of a stopped node; its lock proves that the node does not run. If root started this process, it
 /// continues as the owner of `data_dir`, because the node could not open files of root there. Call it while the process
 /// has one thread, and after reading all files that only root can read.

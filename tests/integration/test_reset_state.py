@@ -12,7 +12,7 @@ def reset_state(run, node):
 mount --bind {node.data} /var/lib/posthouse &&
 echo state >/var/lib/posthouse-system/reset && posthouse firstboot
 test -e /var/lib/posthouse-system/reset || echo performed""")
-    assert "performed" in output and "restore a backup" not in output, output
+    assert "performed" in output and "cannot be kept" not in output, output
     assert not (node.data / "store").exists()
 
 

@@ -127,6 +127,21 @@ Result<> keep_lasting_rows(port::KeyedStore& store, const std::string& data_dir)
   return use_pages(data_dir);
 }
 
+Result<> drop_waiting_messages(const std::string& data_dir) {
+  for (uint64_t number = 1;; ++number) {
+    const std::string path = waiting_restore(data_dir) + "/" + std::to_string(number);
+    PH_ASSIGN(const auto records, read_if_present(path, kArchiveEntryMax));
+    if (!records) return {};
+    std::string lasting;
+    PH_TRY(for_each_record(*records, [&](ByteView key, ByteView value) {
+      if (!key.starts_with(stored::kLastingRows)) return;
+      put_sized(lasting, key);
+      put_sized(lasting, value);
+    }));
+    if (lasting.size() != records->size()) PH_TRY(replace_file(path, lasting, rights_of(path)));
+  }
+}
+
 std::string encode(const RecordsPage& page) {
   std::string out;
   put_sized(out, page.next);

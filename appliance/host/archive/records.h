@@ -40,6 +40,8 @@ std::string waiting_restore(const std::string& data_dir);
 /// Makes such a restore of the store's own users, rules and bans, without retained messages. The store can then be
 /// deleted.
 Result<> keep_lasting_rows(port::KeyedStore& store, const std::string& data_dir);
+/// Removes the retained messages from a restore that waits. After a power cut, another call completes the work.
+Result<> drop_waiting_messages(const std::string& data_dir);
 
 /// Performs a restore that waits in the data directory. Call it before other parts read the store. `is_member`: the
 /// node has entered a cluster meanwhile, so the restore is discarded.

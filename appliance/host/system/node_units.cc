@@ -49,9 +49,9 @@ Result<> mark_data_dir(const char* mark) {
 
 }  // namespace
 
-std::string configured_data_dir() {
-  const std::string text = io::read_config_text(std::string(kConfiguration)).value_or("");
-  return settings::parse(text, default_hostname("")).settings.value_or(settings::Settings{}).node.data_dir;
+std::string configured_data_dir(const std::string& root) {
+  const std::string text = io::read_config_text(root + std::string(kConfiguration)).value_or("");
+  return settings::parse(text, default_hostname(root)).settings.value_or(settings::Settings{}).node.data_dir;
 }
 
 std::string moved_notice() {

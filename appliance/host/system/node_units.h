@@ -17,8 +17,8 @@ inline constexpr std::string_view kMoved = "/var/lib/posthouse-system/moved";
 inline constexpr const char* kCopiedMark = "/copied";
 inline constexpr const char* kNewNodeMark = "/new-node-id";
 
-/// Returns node.data_dir of the appliance.
-std::string configured_data_dir();
+/// Returns node.data_dir of the appliance below `root`.
+std::string configured_data_dir(const std::string& root = "");
 
 /// Returns the reason why the node must not run here, with the next step; empty if it may.
 std::string moved_notice();

@@ -1,5 +1,6 @@
 #include "host/system/reset.h"
 
+#include <algorithm>
 #include <array>
 #include <filesystem>
 #include <utility>
@@ -17,7 +18,6 @@ namespace {
 namespace json = boost::json;
 namespace fs = std::filesystem;
 
-constexpr std::string_view kSources = "/var/spool/posthouse";
 constexpr std::string_view kRequest = "/var/lib/posthouse-system/reset";
 constexpr std::array<std::pair<std::string_view, Reset>, 3> kResets = {
     {{"config", Reset::config}, {"state", Reset::state}, {"all", Reset::all}}};
@@ -55,8 +55,8 @@ Result<bool> perform_reset(const std::string& root, std::vector<std::string>& er
       fs::remove_all(state / name, failed);
     }
   if (what == Reset::state) PH_TRY(delete_node_state(root, errors));
-  if (what == Reset::state || what == Reset::all) PH_TRY(empty_directory(root + std::string(kSources)));
   if (what == Reset::all) {
+    PH_TRY(empty_directory(root + std::string(kSourceFiles)));
     PH_TRY(empty_directory(root + std::string(kNodeData)));
     PH_TRY(empty_directory(configuration));
     PH_TRY(empty_directory(root + "/var/log/journal"));
@@ -73,7 +73,7 @@ Result<bool> perform_reset(const std::string& root, std::vector<std::string>& er
 uint64_t source_file_bytes(const std::string& root) {
   uint64_t total = 0;
   std::error_code gone;  // producers may change the directory meanwhile
-  for (fs::recursive_directory_iterator at(root + std::string(kSources), gone), end; !gone && at != end;
+  for (fs::recursive_directory_iterator at(root + std::string(kSourceFiles), gone), end; !gone && at != end;
        at.increment(gone)) {
     std::error_code other;
     if (!at->is_regular_file(other)) continue;
@@ -94,6 +94,17 @@ std::optional<UnsentEvents> unsent_events(std::string_view status) {
     out.unread_bytes += number_field(row.get_object(), "unread_bytes");
   }
   return out;
+}
+
+bool waits_with_damaged_store(std::string_view status) {
+  const json::value document = parse_json(status);
+  const json::value* alarms = !document.is_object() ? nullptr : document.get_object().if_contains("alarms");
+  // A running node raises this alarm about "store", and has read its rules (daemon/wait.cc).
+  const auto prevents_start = [](const json::value& alarm) {
+    return alarm.is_object() && text_field(alarm.get_object(), "code") == "store_damaged" &&
+           text_field(alarm.get_object(), "about") == "data_dir";
+  };
+  return alarms && alarms->is_array() && std::ranges::any_of(alarms->get_array(), prevents_start);
 }
 
 }  // namespace ph::host

@@ -37,4 +37,7 @@ struct UnsentEvents {
 };
 std::optional<UnsentEvents> unsent_events(std::string_view status);
 
+/// Returns true if the status document shows that a reset of the state could not keep users, rules and bans.
+bool waits_with_damaged_store(std::string_view status);
+
 }  // namespace ph::host

@@ -5,6 +5,7 @@
 #include <filesystem>
 #include <set>
 
+#include "base/coding.h"
 #include "host/archive/records.h"
 #include "host/system/clock.h"
 #include "host/system/places.h"
@@ -62,6 +63,15 @@ class StateResets : public Resets {
       batch.put(key, std::string(kBackupPageBytes / 2, 'x'));
     EXPECT_TRUE(io::LevelStore::open_in(data_).value()->write(batch, true));
   }
+  void leave_waiting_restore(const Keys& keys) {
+    std::string page;
+    for (const std::string& key : keys) {
+      put_sized(page, key);
+      put_sized(page, "value");
+    }
+    fs::create_directories(waiting_restore(data_));
+    io::write_file(waiting_restore(data_) + "/1", page);
+  }
   Keys keys_after_a_start() {
     const auto store = io::LevelStore::open_in(data_).value();
     EXPECT_TRUE(replace_records(*store, data_));
@@ -78,6 +88,8 @@ class StateResets : public Resets {
 TEST_F(StateResets, keep_users_rules_bans_and_the_enrolment) {
   reset(Reset::state);
   EXPECT_TRUE(errors_.empty());
+  EXPECT_TRUE(has("etc/posthouse/posthouse.toml"));
+  EXPECT_TRUE(fs::is_empty(root_ / "var/spool/posthouse"));
   EXPECT_TRUE(has("var/lib/posthouse/fleet/node.key"));
   for (const char* gone : {"/fleet/former.key", "/spool", "/cluster"}) EXPECT_FALSE(fs::exists(data_ + gone)) << gone;
   EXPECT_EQ(keys_after_a_start(), access_);
@@ -92,11 +104,18 @@ TEST_F(StateResets, keep_them_if_a_power_cut_has_left_a_part_of_the_store) {
   EXPECT_EQ(keys_after_a_start(), access_);
 }
 
+TEST_F(StateResets, keep_the_rules_of_a_waiting_restore_but_not_its_messages) {
+  leave_waiting_restore({"m/r/saved", "x/a/saved"});
+  reset(Reset::state);
+  EXPECT_EQ(keys_after_a_start(), Keys{"x/a/saved"});
+}
+
 TEST_F(StateResets, let_a_former_member_join_again_without_its_rows) {
   io::PosixFiles files;
   members::Record member{.phase = members::Phase::member, .roster = {}};
   member.roster.id = "0123456789abcdef";
   ASSERT_TRUE(members::write_record(files, data_, member));
+  leave_waiting_restore({"x/a/saved"});  // a member discards it
   reset(Reset::state);
   EXPECT_EQ(members::read_record(files, data_).value(), (members::Record{.discards = true, .roster = {}}));
   EXPECT_FALSE(fs::exists(data_ + "/cluster/etcd"));
@@ -120,13 +139,14 @@ TEST_F(Resets, of_the_configuration_keep_events_certificates_and_access) {
   EXPECT_EQ(io::read_file(root_.path() + std::string(kLocalKeys)), "keys in use\n");
 }
 
-TEST_F(Resets, of_the_state_keep_the_configuration_and_report_a_damaged_store) {
+TEST_F(Resets, of_the_state_delete_nothing_if_the_rules_are_unreadable) {
+  io::write_file(root_ / "var/lib/posthouse/events", "x");
   reset(Reset::state);
   ASSERT_EQ(errors_.size(), 1U);
-  EXPECT_TRUE(errors_[0].contains("restore a backup"));
-  EXPECT_TRUE(has("etc/posthouse/posthouse.toml"));
-  EXPECT_TRUE(fs::is_empty(root_ / "var/lib/posthouse"));
-  EXPECT_TRUE(fs::is_empty(root_ / "var/spool/posthouse"));
+  EXPECT_TRUE(errors_[0].contains("deleted nothing") && errors_[0].contains("--new-store")) << errors_[0];
+  EXPECT_TRUE(has("var/lib/posthouse/events"));
+  EXPECT_TRUE(has("var/spool/posthouse/clicks/a.log"));
+  EXPECT_FALSE(io::LevelStore::open_in(root_ / "var/lib/posthouse")) << "the node would start without its rules";
 }
 
 TEST_F(Resets, of_all_keep_only_what_describes_the_system_slots) {
