@@ -7,9 +7,11 @@
 #include <charconv>
 #include <cstdio>
 #include <filesystem>
+#include <utility>
 
 #include "host/helper/descriptor.h"
 #include "host/update/disk.h"
+#include "host/update/try_counter.h"
 #include "host/update/version.h"
 
 namespace ph::update {
@@ -30,6 +32,15 @@ Result<std::vector<std::string>> names_in(const std::string& directory) {
   if (error) return fail_errno(disk_errors::failed, directory, error.value());
   std::sort(out.begin(), out.end());
   return out;
+}
+
+/// Returns the counter that makes U-Boot choose among these files as systemd-boot would.
+TryCounter counter_for(std::vector<BootFile> files) {
+  const auto trial = std::ranges::find(files, next_version(files), &BootFile::version);
+  if (trial == files.end() || trial->tries_left.value_or(0) == 0) return {};
+  const unsigned tries = *std::exchange(trial->tries_left, 0U);
+  const auto fallback = std::ranges::find(files, next_version(files), &BootFile::version);
+  return fallback == trial ? TryCounter{} : TryCounter{trial->name, tries, fallback->name};
 }
 
 }  // namespace
@@ -64,6 +75,9 @@ Result<std::vector<BootFile>> BootFiles::list() const {
   std::vector<BootFile> out;
   for (const std::string& name : names)
     if (auto file = parse_boot_file(name)) out.push_back(std::move(*file));
+  if (const auto counter = read_try_counter(directory_))
+    for (BootFile& file : out)
+      if (file.name == counter->trial) file.tries_left = counter->tries;
   return out;
 }
 
@@ -85,8 +99,22 @@ Result<> BootFiles::sync() const {
 Result<> BootFiles::rename_to(const std::string& version, const std::string& suffix) const {
   PH_ASSIGN(const auto file, find(version));
   if (!file) return fail(disk_errors::failed, "the boot partition holds no version " + version);
-  const std::string from = directory_ + "/" + file->name;
-  const std::string to = directory_ + "/" + std::string(kPrefix) + version + suffix;
+  return give_name(directory_ + "/" + file->name, std::string(kPrefix) + version + suffix);
+}
+
+/// The counter comes first: a power cut after the rename would otherwise leave a new version that nothing counts.
+Result<> BootFiles::give_name(const std::string& from, const std::string& name) const {
+  if (const auto before = read_try_counter(directory_)) {
+    PH_ASSIGN(const auto names, names_in(directory_));
+    std::vector<BootFile> files;
+    for (const std::string& present : names)
+      if (auto file = parse_boot_file(directory_ + "/" + present == from ? name : present))
+        files.push_back(std::move(*file));
+    TryCounter after = counter_for(std::move(files));
+    if (after.trial == before->trial && after.trial != name) after.tries = before->tries;
+    if (after != *before) PH_TRY(write_try_counter(directory_, after));
+  }
+  const std::string to = directory_ + "/" + name;
   if (from != to && ::rename(from.c_str(), to.c_str()) != 0) return fail_errno(disk_errors::failed, from, errno);
   return sync();
 }
@@ -124,12 +152,9 @@ Result<std::string> BootFiles::prepare(const std::string& version, const std::st
 }
 
 Result<> BootFiles::activate(const std::string& version) const {
-  const std::string from = partial(version);
-  const std::string base = from.substr(0, from.size() - kPartial.size());
   PH_TRY(sync());
-  if (::rename(from.c_str(), (base + "+" + std::to_string(kTries) + std::string(kBootable)).c_str()) != 0)
-    return fail_errno(disk_errors::failed, from, errno);
-  return sync();
+  return give_name(partial(version),
+                   std::string(kPrefix) + version + "+" + std::to_string(kTries) + std::string(kBootable));
 }
 
 }  // namespace ph::update

@@ -5,7 +5,8 @@
 //   posthouse_0.2.0+3.efi     new, three tries left           posthouse_0.2.0+2-1.efi   started once
 //   posthouse_0.2.0.efi       passed the health gate          posthouse_0.2.0+0-3.efi   excluded
 //
-// Names work with each firmware, also with one that offers no variables to the system.
+// Names work with each firmware, also with one that offers no variables to the system. A Raspberry Pi cannot rename
+// files, and keeps the present count beside them (try_counter.h).
 #pragma once
 
 #include <optional>
@@ -56,6 +57,7 @@ class BootFiles {
 
  private:
   Result<> rename_to(const std::string& version, const std::string& suffix) const;
+  Result<> give_name(const std::string& from, const std::string& name) const;
   Result<> sync() const;
   std::string directory_;
 };
