@@ -93,7 +93,7 @@ def test_the_firmware_is_that_of_the_table_and_has_its_licences(unpacked):
     assert all(any(fnmatch.fnmatch(path, pattern) for pattern in patterns) for path in files)
     manifest = pathlib.Path(os.environ[IMAGES[unpacked[0]]]).with_suffix(".manifest.json")
     packages = {row["name"] for row in json.loads(manifest.read_text())["packages"]
-                if row["name"].startswith("firmware-") or row["name"].endswith("-microcode")}
+                if row["name"].startswith("firmware-") or row["name"].endswith(("-microcode", "raspi-firmware", "u-boot-rpi"))}
     assert packages and {path.parent.name for path in root.glob("usr/share/licenses/*/copyright")} == packages
 
 

@@ -16,6 +16,9 @@ import roots
 KEYS = roots.TREE / "build/keys"
 # Header-only libraries are compiled into the program and are not packages of the image.
 HEADERS = {"libboost1.83-dev": "Boost", "libtomlplusplus-dev": "toml++", "libcli11-dev": "CLI11"}
+# Packages whose licence limits the machines on which they may run.
+RESTRICTED = {"raspi-firmware": "Proprietary. It may be redistributed unmodified and with its copyright notice, and used only on a "
+                                "Raspberry Pi. Other machines do not run it. See /usr/share/licenses/raspi-firmware/copyright."}
 
 
 def signing_key(given):
@@ -68,6 +71,8 @@ def spdx(name, number, installed, headers, epoch_text):
                 entry["supplier"] = "Organization: Debian"
                 entry["externalRefs"] = [{"referenceCategory": "PACKAGE-MANAGER", "referenceType": "purl",
                                           "referenceLocator": reference}]
+            if package in RESTRICTED:
+                entry["licenseComments"] = RESTRICTED[package]
             entries.append(entry)
         relations.append({"spdxElementId": of, "relationshipType": relation, "relatedSpdxElement": identifier})
 
