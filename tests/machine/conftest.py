@@ -42,11 +42,11 @@ def pytest_runtest_logreport(report):
 
 @pytest.fixture(scope="module")
 def new_machine(tmp_path_factory):
-    """Makes machines over their own copies of the image. Options are those of machine.Machine; `files` go to the FAT
+    """Makes machines over their own copies of the image. Options are those of `kind`; `files` go to the FAT
     partition before the first start."""
     made = []
 
-    def make(size="4G", files=(), image=None, architecture="x86-64", **options):
+    def make(size="4G", files=(), image=None, architecture="x86-64", kind=virtual.Machine, **options):
         folder = tmp_path_factory.mktemp("machine")
         image = pathlib.Path(image or os.environ[IMAGES[architecture]]).resolve()
         disk = folder / "disk.raw"
@@ -54,7 +54,7 @@ def new_machine(tmp_path_factory):
         os.truncate(disk, int(size.rstrip("G")) << 30)
         if files:
             settings_partition.write(disk, files)
-        made.append(virtual.Machine(disk, folder, architecture, **{"shell": True, **options}))
+        made.append(kind(disk, folder, architecture, **{"shell": True, **options}))
         return made[-1]
 
     yield make
