@@ -8,8 +8,9 @@ HEAD = """# Hardware
 
 The [appliance](../appliance.md) needs UEFI, and a disk with sectors of 512 bytes. It has Debian's drivers for all wired
 network cards, and for all controllers of local disks, MMC and USB. [drivers.conf](../../images/mkosi.conf.d/drivers.conf) lists
-the exceptions, such as Fibre Channel. The image has firmware only for the cards of this page, with the licences in
-`/usr/share/licenses`. The image for x86-64 also has microcode for AMD and Intel, except for Intel's server processors since
+the exceptions, such as Fibre Channel. The image has firmware only for the cards of this page and the Raspberry Pi,
+with the licences in `/usr/share/licenses`.
+The image for x86-64 also has microcode for AMD and Intel, except for Intel's server processors since
 Ice Lake. Keep the firmware of those servers up to date.
 
 ## Common machines
@@ -23,8 +24,9 @@ None of these was tried. The table follows from their firmware and from the driv
 Some with Bay Trail have only a 32-bit one, for which the image has no loader |
 | PC Engines APU | does not boot as shipped, because its firmware has only a BIOS. It needs a firmware with UEFI |
 | NanoPi R4S, R5S and R6S | should boot after you [add the board's U-Boot](../appliance.md#configure-and-flash) |
-| Raspberry Pi 4 and Compute Module 4 | does not boot as flashed: the image lacks the board's firmware, device tree and U-Boot |
-| Raspberry Pi 5 | does not boot: it lacks the same, and Linux 6.12 has no driver for the chip with its Ethernet and USB ports |
+| Raspberry Pi 4 and Compute Module 4 | should boot [as flashed](../appliance.md#raspberry-pi-4-and-compute-module-4) |
+| Raspberry Pi 5 | does not boot: the image lacks its device tree, \
+and Linux 6.12 has no driver for the chip with its Ethernet and USB ports |
 | Siemens IOT2050 | unknown. Its U-Boot can start UEFI programs, but no test looks for its drivers, \
 and its Ethernet ports need firmware that the image lacks |
 
