@@ -11,6 +11,7 @@
 #include "base/time.h"
 #include "core/settings/system.h"
 #include "host/system/cards.h"
+#include "host/system/network_model.h"
 
 namespace ph::host {
 
@@ -21,12 +22,14 @@ struct RunningLink {
   bool carrier = false;
   uint32_t mtu = 0;
   std::vector<std::string> addresses;  // with their prefix length
+  std::vector<NetworkRoute> routes{};
 };
 
 struct RunningMachine {
   CardFacts cards;
-  std::map<std::string, RunningLink> links;  // by name, with VLANs and bonds
-  std::string apply_fault;                   // of the last `system apply`
+  std::map<std::string, RunningLink> links;       // by name, with VLANs and bonds
+  std::string apply_fault;                        // of the last `system apply`
+  std::vector<security::Address> name_servers{};  // that systemd-resolved uses
 };
 
 /// Pure.
@@ -35,16 +38,14 @@ MachineDifferences compare_machine(const settings::System& system, const Running
 MachineDifferences absent_cards(const settings::System& system, const RunningMachine& machine);
 
 RunningMachine read_running_machine(const settings::System& system);
-/// Returns [system] of the appliance's configuration; without a valid one, the defaults.
-settings::System configured_system();
 
 /// Reports the differences that last, because networkd needs some seconds after a boot or a change.
 class DifferenceWatch {
  public:
   static constexpr Duration kInterval = std::chrono::seconds(10);
 
-  /// Compares this machine if the interval is over.
-  void sample(Instant now);
+  /// Compares this machine with the settings in use, if the interval is over.
+  void sample(const std::optional<settings::System>& configured, Instant now);
   const MachineDifferences& lasting() const { return lasting_; }
 
  private:
