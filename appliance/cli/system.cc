@@ -125,7 +125,10 @@ host::HelperAnswer start_reset(const host::HelperRequest& request) {
               {}};
   if (auto stored = store_reset(*what); !stored) return answer_of(stored.error());
   if (auto done = host::run_checked({"systemctl", "reboot"}); !done) return answer_of(done.error());
-  return {kDone, "The machine restarts and deletes the data.", {}};
+  return {
+      kDone,
+      fmt::format("The machine restarts and deletes the {}.", *what == host::Reset::config ? "configuration" : "data"),
+      {}};
 }
 
 host::HelperAnswer list_reset_keys(const host::HelperRequest&) {
@@ -250,22 +253,27 @@ int recovery_key(const SystemOptions& o) {
 
 /// Names what a reset deletes. Returns whether events would be lost, or may be.
 bool describe_reset(host::Reset what, std::string_view status) {
+  const auto unsent = host::unsent_events(status);
   if (what == host::Reset::config) {
     fmt::print("The configuration and its revisions are deleted. Events, certificates and SSH keys stay.\n");
+    if (unsent && unsent->events > 0)
+      fmt::print("{} will wait on the disk until you configure their routes again.\n",
+                 counted(unsent->events, "event"));
     return false;
   }
-  const auto unsent = host::unsent_events(status);
   fmt::print("{} deleted, with MQTT sessions, retained messages and received files.\n",
              what == host::Reset::all ? "The configuration, all keys and all data are" : "All data are");
   if (what == host::Reset::state)
     fmt::print("The configuration, users, rules, bans and the enrolment stay{}.\n",
                unsent ? "" : ". If the store is unreadable, nothing is deleted");
-  if (!unsent)
+  if (!unsent) {
     fmt::print("The node does not run, so the number of events that would be lost is unknown.\n");
-  else
-    fmt::print("{} and {} of unread files are not delivered and would be lost.\n", counted(unsent->events, "event"),
-               counted(unsent->unread_bytes, "byte"));
-  return !unsent || unsent->events + unsent->unread_bytes > 0;
+    return true;
+  }
+  fmt::print("{} and {} of unread files are not delivered and would be lost.\n", counted(unsent->events, "event"),
+             counted(unsent->unread_bytes, "byte"));
+  for (const std::string& others : unsent->outside_routes) fmt::print("These would be lost too: {}\n", others);
+  return unsent->any();
 }
 
 int reset_machine(const SystemOptions& o) {

@@ -6,6 +6,7 @@
 #include <utility>
 #include <vector>
 
+#include "base/printable.h"
 #include "codec/json/read.h"
 #include "host/helper/durable_file.h"
 #include "host/system/places.h"
@@ -93,6 +94,16 @@ std::optional<UnsentEvents> unsent_events(std::string_view status) {
     out.events += number_field(row.get_object(), "queued");
     out.unread_bytes += number_field(row.get_object(), "unread_bytes");
   }
+  // After `reset config` no route is left, so the sums are 0 although all queues are still on the disk.
+  constexpr std::array<std::string_view, 4> kCodes = {"spool_orphaned", "source_orphaned", "cluster_spool_orphaned",
+                                                      "dead_letters"};
+  const json::value* alarms = document.get_object().if_contains("alarms");
+  if (!alarms || !alarms->is_array()) return out;
+  for (const json::value& row : alarms->get_array())
+    if (const json::object* alarm = row.if_object();
+        alarm && std::ranges::count(kCodes, text_field(*alarm, "code")) > 0)
+      out.outside_routes.push_back(
+          printable(std::string(text_field(*alarm, "about")) + ": " + std::string(text_field(*alarm, "text"))));
   return out;
 }
 

@@ -34,6 +34,10 @@ uint64_t source_file_bytes(const std::string& root);
 struct UnsentEvents {
   uint64_t events = 0;
   uint64_t unread_bytes = 0;  // in source files: their events are not counted yet
+  std::vector<std::string>
+      outside_routes{};  // describes those that no route counts, such as the queue of a removed one
+
+  bool any() const { return events + unread_bytes > 0 || !outside_routes.empty(); }
 };
 std::optional<UnsentEvents> unsent_events(std::string_view status);
 

@@ -173,6 +173,15 @@ TEST(UnsentEvents, are_the_sum_of_all_queues) {
   EXPECT_FALSE(unsent_events("[]"));
 }
 
+TEST(UnsentEvents, include_the_queues_of_removed_routes) {
+  EXPECT_FALSE(unsent_events(R"({"routes": [], "alarms": [{"code": "disk_full"}]})").value().any());
+  const UnsentEvents unsent = unsent_events(R"({"routes": [], "alarms": [
+      {"code": "spool_orphaned", "about": "spool orders", "text": "acknowledged events wait there"}]})")
+                                  .value();
+  EXPECT_TRUE(unsent.any());
+  EXPECT_EQ(unsent.outside_routes, std::vector<std::string>{"spool orders: acknowledged events wait there"});
+}
+
 TEST(Clock, never_goes_back_to_a_damaged_or_earlier_time) {
   const io::TemporaryDirectory directory;
   const std::string file = directory / "clock";
