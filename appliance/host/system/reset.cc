@@ -89,33 +89,30 @@ std::optional<UnsentEvents> unsent_events(std::string_view status) {
   const json::value* routes = !document.is_object() ? nullptr : document.get_object().if_contains("routes");
   if (!routes || !routes->is_array()) return std::nullopt;
   UnsentEvents out;
-  for (const json::value& row : routes->get_array()) {
-    if (!row.is_object()) continue;
-    out.events += number_field(row.get_object(), "queued");
-    out.unread_bytes += number_field(row.get_object(), "unread_bytes");
-  }
+  for_each_object(document.get_object(), "routes", [&](const json::object& route) {
+    out.events += number_field(route, "queued");
+    out.unread_bytes += number_field(route, "unread_bytes");
+  });
   // After `reset config` no route is left, so the sums are 0 although all queues are still on the disk.
   constexpr std::array<std::string_view, 4> kCodes = {"spool_orphaned", "source_orphaned", "cluster_spool_orphaned",
                                                       "dead_letters"};
-  const json::value* alarms = document.get_object().if_contains("alarms");
-  if (!alarms || !alarms->is_array()) return out;
-  for (const json::value& row : alarms->get_array())
-    if (const json::object* alarm = row.if_object();
-        alarm && std::ranges::count(kCodes, text_field(*alarm, "code")) > 0)
-      out.outside_routes.push_back(
-          printable(std::string(text_field(*alarm, "about")) + ": " + std::string(text_field(*alarm, "text"))));
+  for_each_object(document.get_object(), "alarms", [&](const json::object& alarm) {
+    if (std::ranges::count(kCodes, text_field(alarm, "code")) == 0) return;
+    out.outside_routes.push_back(
+        printable(std::string(text_field(alarm, "about")) + ": " + std::string(text_field(alarm, "text"))));
+  });
   return out;
 }
 
 bool waits_with_damaged_store(std::string_view status) {
   const json::value document = parse_json(status);
-  const json::value* alarms = !document.is_object() ? nullptr : document.get_object().if_contains("alarms");
+  if (!document.is_object()) return false;
+  bool waits = false;
   // A running node raises this alarm about "store", and has read its rules (daemon/wait.cc).
-  const auto prevents_start = [](const json::value& alarm) {
-    return alarm.is_object() && text_field(alarm.get_object(), "code") == "store_damaged" &&
-           text_field(alarm.get_object(), "about") == "data_dir";
-  };
-  return alarms && alarms->is_array() && std::ranges::any_of(alarms->get_array(), prevents_start);
+  for_each_object(document.get_object(), "alarms", [&](const json::object& alarm) {
+    waits |= text_field(alarm, "code") == "store_damaged" && text_field(alarm, "about") == "data_dir";
+  });
+  return waits;
 }
 
 }  // namespace ph::host
