@@ -21,4 +21,12 @@ constexpr uint64_t mix_bits(uint64_t z) {
   return z ^ (z >> 31);
 }
 
+/// The inverse of mix_bits(). Its factors are the inverses of those modulo 2^64.
+constexpr uint64_t unmix_bits(uint64_t z) {
+  z = (z ^ (z >> 31) ^ (z >> 62)) * 0x319642B2D24D8EC3;
+  z = (z ^ (z >> 27) ^ (z >> 54)) * 0x96DE1B173F119089;
+  return z ^ (z >> 30) ^ (z >> 60);
+}
+static_assert(unmix_bits(mix_bits(0xFEDCBA9876543210)) == 0xFEDCBA9876543210);
+
 }  // namespace ph

@@ -8,6 +8,7 @@
 #include "base/hash.h"
 #include "base/result.h"
 #include "codec/event/block.h"
+#include "codec/event/time_stride.h"
 
 namespace ph::agent {
 
@@ -49,8 +50,8 @@ bool IdHistory::is_valid() const {
          proof.length <= std::min<uint64_t>(proof.end, kWindowMax);
 }
 
-StreamId id_stream(StreamId of_cursor, uint64_t epoch) {
-  return epoch == 0 ? of_cursor : StreamId{mix_bits(of_cursor.value ^ epoch) | 1};
+StreamId id_stream(const NodeId& node, StreamId of_cursor, uint64_t epoch) {
+  return epoch == 0 ? of_cursor : event::continuing_stream(node, of_cursor, mix_bits(of_cursor.value ^ epoch));
 }
 
 Slice with_ids_of_runs(const Slice& packed, uint64_t first, uint64_t last, StreamId of_cursor,
@@ -58,7 +59,7 @@ Slice with_ids_of_runs(const Slice& packed, uint64_t first, uint64_t last, Strea
   std::string out;
   const auto append = [&](event::Block block) {
     PH_ASSERT(block.id.first == first, "the blocks of a source file have the positions of their events");
-    block.id.stream = id_stream(of_cursor, history.at(block.id.last - 1).epoch);
+    block.id.stream = id_stream(block.id.origin, of_cursor, history.at(block.id.last - 1).epoch);
     put_varint(out, block.id.last - first);
     put_sized(out, event::encode(block));
     first = block.id.last;

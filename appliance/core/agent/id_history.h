@@ -41,7 +41,7 @@ struct IdHistory {
 };
 
 /// Returns the stream of the event ids that a run gives to the lines of a cursor's stream.
-StreamId id_stream(StreamId of_cursor, uint64_t epoch);
+StreamId id_stream(const NodeId& node, StreamId of_cursor, uint64_t epoch);
 
 /// Gives each event of a packed batch the id of the run in which it ends. Cuts the blocks where necessary.
 Slice with_ids_of_runs(const Slice& packed, uint64_t first, uint64_t last, StreamId of_cursor,

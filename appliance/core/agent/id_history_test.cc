@@ -3,7 +3,11 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include <set>
+
+#include "base/random.h"
 #include "codec/event/block.h"
+#include "codec/event/time_stride.h"
 
 namespace ph::agent {
 namespace {
@@ -41,8 +45,23 @@ TEST(IdHistory, a_line_has_the_id_of_the_run_in_which_it_ends) {
     blocks.emplace_back(block.payload.view(), block.id.first, block.id.stream);
   }
   EXPECT_THAT(blocks, testing::ElementsAre(std::tuple("one\n", 100, cursor),
-                                           std::tuple("two\nsix\n", 104, id_stream(cursor, 1)),
-                                           std::tuple("ten\n", 112, id_stream(cursor, 2))));
+                                           std::tuple("two\nsix\n", 104, id_stream({}, cursor, 1)),
+                                           std::tuple("ten\n", 112, id_stream({}, cursor, 2))));
+}
+
+TEST(IdHistory, each_run_has_its_own_stream_whose_nanoseconds_continue_those_of_the_file) {
+  Random random(1);
+  const NodeId node = random.node_id();
+  const StreamId cursor = random.stream_id();
+  const auto shift = [&node](StreamId stream) {
+    return event::first_shift(node, stream) % event::kShiftsOfMillisecond;
+  };
+  std::set<StreamId> streams{cursor};
+  for (int run = 0; run < 1000; ++run) {
+    const StreamId stream = id_stream(node, cursor, random.next());
+    EXPECT_TRUE(streams.insert(stream).second);
+    EXPECT_EQ(shift(stream), shift(cursor));
+  }
 }
 
 }  // namespace

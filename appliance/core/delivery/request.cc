@@ -49,9 +49,9 @@ class Times {
     // Batches with the same millisecond begin at different nanoseconds, and so do two files with the same lines.
     if (ms != last_ms_) {
       constexpr uint64_t kStreamOffsets = 400'000;
-      const uint64_t offset = lines && keeps_time
-                                  ? block.id.stream.value % kStreamOffsets + block.id.first % event::kTimeStride
-                                  : entry.first % 1000 * 1000;
+      const uint64_t shift = event::first_shift(block.id.origin, block.id.stream) % event::kShiftsOfMillisecond;
+      const uint64_t offset = lines && keeps_time ? shift % kStreamOffsets + block.id.first % event::kTimeStride
+                                                  : entry.first % 1000 * 1000;
       next_ns_ = ms * kMillisecond + static_cast<int64_t>(offset);
     }
     last_ms_ = ms;

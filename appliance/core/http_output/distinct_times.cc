@@ -6,13 +6,13 @@
 #include <utility>
 
 #include "base/hash.h"
+#include "codec/event/time_stride.h"
 
 namespace ph::post {
 namespace {
 
-// Primes, so that lines of one size use all values before any repeats.
-constexpr uint32_t kShiftsOfMillisecond = 999'983;
-constexpr uint32_t kShiftsOfSecond = 999'999'937;
+using event::kShiftsOfMillisecond;
+constexpr uint32_t kShiftsOfSecond = 999'999'937;  // a prime, too
 /// A record with a time has at least so many positions. The division lets 16 MB pass before a shift repeats.
 constexpr uint64_t kPositionsPerShift = 16;
 constexpr size_t kRememberedMin = 8192;
@@ -31,7 +31,7 @@ void for_each_timed(Batch& batch, const Visit& visit) {
 
 uint32_t shift_of(const Outgoing& one) {
   const event::Block& block = one.block();
-  const uint64_t begin = mix_bits(load_fixed<uint64_t>(block.id.origin.bytes().data()) ^ block.id.stream.value) / 2;
+  const uint64_t begin = event::first_shift(block.id.origin, block.id.stream);
   if (!one.has_own_time) return static_cast<uint32_t>(1 + (begin + one.position()) % kShiftsOfSecond);
   const bool wide = block.table->position(one.row + 1) - block.table->position(one.row) >= kPositionsPerShift;
   return static_cast<uint32_t>(1 + (begin + (wide ? one.position() / kPositionsPerShift : one.position())) %

@@ -205,7 +205,7 @@ void LineIds::extend(const Generation& g, const CursorFingerprint& proof) {
 
 StreamId LineIds::stream_at(const Cursor& c, uint64_t position) const {
   const auto state = states_.find(c.generation->id);
-  return state == states_.end() ? c.stream : id_stream(c.stream, state->second.history.at(position).epoch);
+  return state == states_.end() ? c.stream : id_stream(parts_.node, c.stream, state->second.history.at(position).epoch);
 }
 
 uint64_t LineIds::next_change(const Generation& g, uint64_t position) const {
