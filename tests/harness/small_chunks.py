@@ -45,9 +45,19 @@ class Receiver:
     def old(self, category):
         return [int(path.name[-6:]) - 1 for path in self.node.events_dir.glob(f"{category}/*-2020-01-01_*")]
 
+    def left(self):
+        """Returns the old chunks with a limit at one moment. The node may delete some while their folders are listed."""
+        listings = [None]
+
+        def is_stable():
+            listings.append(sorted(number for category in LIMITED for number in self.old(category)))
+            return listings[-1] == listings[-2]
+        wait_until(is_stable, 60, "two equal listings")
+        return listings[-1]
+
     def deleted(self):
         """Returns the numbers of deleted chunks by category, and checks that they were the oldest ones with a limit."""
-        left = sorted(number for category in LIMITED for number in self.old(category))
+        left = self.left()
         first = self.count - len(left)
         assert left == list(range(first, self.count)) and len(self.old("kept")) == KEPT
         gone = [LIMITED[number % 3 == 0] for number in range(first)]
@@ -62,10 +72,12 @@ class Receiver:
         assert preview["deleted_bytes"] == len(LINE) * preview["deleted_chunks"]
         return {each["category"]: each["chunks"] for each in preview["categories"]}
 
-    def wait_room(self):
-        """Returns deleted() when the node has made room, and has an alarm with the number of the chunks."""
+    def wait_room(self, at_least=0):
+        """Returns deleted() when the node has made room, and has an alarm with the number of the chunks. Events flow again
+        before the last chunks are deleted, so a caller that knows their number waits for it."""
         def reported():
             gone = self.count - sum(len(self.old(category)) for category in LIMITED)
-            return alarms(self.node).get(ALARM, "").startswith(f"{gone} chunks ") and "disk_full" not in alarms(self.node)
+            now = alarms(self.node)
+            return gone >= at_least and now.get(ALARM, "").startswith(f"{gone} chunks ") and "disk_full" not in now
         wait_until(reported, 60, lambda: f"{alarms(self.node)}\n{self.node.log()[-2000:]}", step=0.5)
         return self.deleted()

@@ -40,7 +40,7 @@ def test_finalizing_deletes_what_it_has_previewed(net, small_disk, short_of):  #
         assert far.post() == 200, "release 0.2.0 would use these inodes, too"
     done = levels.upgrade(node, "finalize")
     assert done.returncode == 0 and all(f" {count} " in done.stdout for count in preview.values()), done
-    deleted = far.wait_room()
+    deleted = far.wait_room(sum(preview.values()))
     further = 0 if short_of == "blocks" else 2  # the inodes of the new event
     assert all(0 <= deleted[name] - preview[name] <= further for name in preview), (preview, deleted)
     assert far.post() == 200

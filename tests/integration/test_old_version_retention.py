@@ -51,7 +51,7 @@ def test_a_nearly_full_disk_loses_nothing_before_finalizing(net, program, small_
     node.start()
     preview = far.preview()
     levels.finalize(node)
-    assert far.wait_room() == preview and far.post() == 200
+    assert far.wait_room(sum(preview.values())) == preview and far.post() == 200
     assert levels.obstacles(node, version) == ["data_level"]
 
 
