@@ -47,10 +47,12 @@ Result<> Categories::load() {
   for (const std::string& name : forgotten) {
     old.remove(category_key(name));
     const ChunkRecords records(store_, name);
-    PH_TRY(records.scan({}, [&](const ChunkRecord& record) {
-      old.remove(records.key(record.name));
+    std::vector<ChunkName> chunks;
+    PH_TRY(records.scan({}, [&chunks](const ChunkRecord& record) {
+      chunks.push_back(record.name);
       return true;
     }));
+    for (const ChunkName chunk : chunks) PH_TRY(records.remove(chunk, old));
   }
   return old.empty() ? Result<>() : store_.write(old, false);
 }

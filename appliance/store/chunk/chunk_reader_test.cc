@@ -299,19 +299,35 @@ TEST_P(ChunkReaderTest, a_position_from_after_a_snapshot_of_the_memory_is_refuse
   }
 }
 
-TEST_P(ChunkReaderTest, each_position_of_a_busy_chunk_stays_valid_and_its_marks_last_for_its_interval) {
+TEST_P(ChunkReaderTest, each_commit_of_a_busy_chunk_has_its_own_mark_and_its_position_stays_valid) {
   const History history(f.store, {}, "c");
+  const PositionText format({}, "c");
   std::vector<std::string> texts;
   for (int commit = 0; commit < 240; ++commit) {
     ASSERT_EQ(f.write("c", "a\n"), "ok");
     texts.push_back(history.write(read().end).value());
-    f.advance(20ms);
+    f.advance(2ms);
   }
-  const ChunkRecord record = ChunkRecords(f.store, "c").first_from({}).value().value();
   const auto chunks = CommittedChunks::open(place_in(f)).value();
-  for (const std::string& text : texts) EXPECT_EQ(history.write(history.read(text, chunks).value()).value(), text);
+  for (size_t commit = 1; commit < texts.size(); ++commit) {
+    const Position position = history.read(texts[commit], chunks).value();
+    EXPECT_EQ(history.write(position).value(), texts[commit]);
+    EXPECT_FALSE(history.read(format.write(position, format.mark_of(texts[commit - 1])), chunks)) << commit;
+  }
+  const ChunkRecords records(f.store, "c");
+  const ChunkRecord record = records.first_from({}).value().value();
   EXPECT_LE(record.later_marks.size(), ChunkRecord::kLaterMarksMax);
-  EXPECT_GT(record.later_marks.back().offset, chunks.end().offset * 230 / 240);
+  EXPECT_FALSE(records.first_from(next_name(record.name, 0)).value());
+  port::WriteBatch entries;
+  records.remove(record.name, entries).value();
+  f.store.write(entries, false).value();
+  f.store
+      .scan("f/h/",
+            [](ByteView key, ByteView) {
+              ADD_FAILURE() << to_hex(key);
+              return true;
+            })
+      .value();
 }
 
 TEST_P(ChunkReaderTest, a_chunk_has_one_mark_at_the_data_level_of_0_3_0) {

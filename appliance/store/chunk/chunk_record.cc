@@ -13,6 +13,7 @@ namespace {
 constexpr uint8_t kChunkRecordVersion = stored::version("chunk_record");
 constexpr uint8_t kChunkMarksVersion = stored::version("chunk_marks");
 constexpr uint64_t kRecordedMsMax = uint64_t{1} << 48;  // sums of such times do not overflow
+constexpr size_t kPageKeyBytes = 16;                    // date, counter and offset
 
 }  // namespace
 
@@ -74,6 +75,30 @@ std::string ChunkRecords::key(ChunkName name) const {
   return out;
 }
 
+std::string ChunkRecords::page_key(ChunkName name, uint64_t end) const {
+  std::string out = key(name);
+  put_key(out, end);
+  return out;
+}
+
+Result<uint32_t> ChunkRecords::mark_before(const ChunkRecord& record, const Position& position) const {
+  uint32_t out = record.mark_before(position);
+  if (record.later_marks.empty() || Position{record.name, record.later_marks.front().offset} < position) return out;
+  const std::string first = page_key(record.name, position.offset + (position.inflated > 0 ? 1 : 0));
+  PH_TRY(store_.scan_from(key(record.name), first, [&](ByteView, ByteView value) {
+    if (const auto page = decode_record(record.name, value)) out = page->mark_before(position);
+    return false;
+  }));
+  return out;
+}
+
+Result<> ChunkRecords::remove(ChunkName name, port::WriteBatch& entries) const {
+  return store_.scan(key(name), [&entries](ByteView found, ByteView) {
+    entries.remove(std::string(found));
+    return true;
+  });
+}
+
 Result<std::optional<ChunkRecord>> ChunkRecords::find(ChunkName name) const {
   PH_ASSIGN(const auto value, store_.get(key(name)));
   return value ? decode_record(name, *value) : std::nullopt;
@@ -96,6 +121,7 @@ std::string ChunkRecords::prefix() const {
 Result<> ChunkRecords::scan(ChunkName name, const std::function<bool(const ChunkRecord&)>& visit) const {
   const std::string own = prefix();
   return store_.scan_from(own, key(name), [&](ByteView found, ByteView value) {
+    if (found.size() == own.size() + kPageKeyBytes) return true;
     Reader in(found.substr(own.size()));
     const auto record =
         decode_record({std::byteswap(in.fixed<uint32_t>()), std::byteswap(in.fixed<uint32_t>())}, value);

@@ -5,7 +5,8 @@
 //   u8 version (1); mark; milliseconds of the earliest commit; milliseconds from there to the latest one; milliseconds
 //   of chunk_interval; date, counter and size of the previous chunk; first unsynced offset
 //   Version 2, from data level 0.4.0 on, adds the number of later marks, and for each: distance from the previous
-//   offset, mark
+//   offset, mark. Further ones are in *pages*: copies of the full record, whose keys end with the big-endian u64 offset
+//   at which their marks end
 // A damaged or newer record counts as missing. Chunks of 0.2.0, of other programs and of a lost store have none.
 #pragma once
 
@@ -44,6 +45,7 @@ struct ChunkRecord {
   bool operator==(const ChunkRecord&) const = default;
 
   /// Returns the mark of the line before a position, which may also be the beginning of the next chunk.
+  /// ChunkRecords::mark_before() also knows the pages.
   uint32_t mark_before(const Position& position) const;
 };
 
@@ -56,6 +58,11 @@ class ChunkRecords {
   ChunkRecords(port::KeyedStore& store, std::string_view category) : store_(store), category_(category) {}
 
   std::string key(ChunkName name) const;
+  std::string page_key(ChunkName name, uint64_t end) const;
+  /// Returns the mark of the line before a position, from the record of that line or from one of its pages.
+  Result<uint32_t> mark_before(const ChunkRecord& record, const Position& position) const;
+  /// Removes a record and its pages.
+  Result<> remove(ChunkName name, port::WriteBatch& entries) const;
   Result<std::optional<ChunkRecord>> find(ChunkName name) const;
   Result<std::optional<ChunkRecord>> first_from(ChunkName name) const;
   /// Visits the records from `name` on, until `visit` returns false.

@@ -29,6 +29,7 @@ void ChunkRecorder::add(const ChunkCategory& c, const Commit& commit, port::Writ
   Position previous{c.stored.last.name, c.stored.last.size};
   for (const ChunkPiece& piece : c.pieces) {
     const ChunkName name = piece.chunk.name;
+    if (piece.fresh) page_.reset();
     if (piece.fresh)
       newest_ = {.name = name,
                  .mark = commit.marks ? make_mark(piece.chunk, commit) : 0,
@@ -43,21 +44,24 @@ void ChunkRecorder::add(const ChunkCategory& c, const Commit& commit, port::Writ
     newest_.earliest = std::min(newest_.earliest, commit.wall);
     newest_.latest = std::max(newest_.latest, commit.wall);
     if (!piece.fresh && piece.stored > 0 && commit.later_marks) add_later_mark(piece.chunk, commit);
+    if (page_) entries.put(records.page_key(name, newest_.later_marks.front().offset), encode_record(*page_));
     entries.put(records.key(name), encode_record(newest_));
   }
 }
 
 /// A machine resumes from a snapshot of its memory, and appends other lines to its open chunk. With one mark for the
 /// chunk, a position from after the snapshot would skip them. So each commit has its own. The record is written with
-/// each commit and must stay small: half of the marks are available at once, and the others over the chunk's interval.
+/// each commit and must stay small, so it leaves its marks to a page when it is full.
 void ChunkRecorder::add_later_mark(const ChunkMark& chunk, const Commit& commit) {
-  constexpr int64_t kHalf = ChunkRecord::kLaterMarksMax / 2;
+  if (newest_.mark == 0) return;
   std::vector<ChunkRecord::LaterMark>& marks = newest_.later_marks;
   while (!marks.empty() && marks.back().offset >= chunk.size) marks.pop_back();  // of a failed group
-  const int64_t earned =
-      (newest_.latest - newest_.earliest) * kHalf / std::max<std::chrono::milliseconds>(newest_.interval, 1ms);
-  if (newest_.mark != 0 && std::ssize(marks) < kHalf + std::min(earned, kHalf))
-    marks.push_back({chunk.size, make_mark(chunk, commit)});
+  if (!marks.empty()) page_.reset();  // it was in the same group as the first of these
+  if (marks.size() == ChunkRecord::kLaterMarksMax) {
+    page_ = newest_;
+    marks.clear();
+  }
+  marks.push_back({chunk.size, make_mark(chunk, commit)});
 }
 
 Result<> ChunkRecorder::prune(const ChunkCategory& c, const Commit& commit, port::WriteBatch& entries) {
@@ -73,7 +77,7 @@ Result<> ChunkRecorder::prune(const ChunkCategory& c, const Commit& commit, port
   ChunkName deleted;
   for (const ChunkName name : names) {
     PH_ASSIGN(const auto file, directory.find(name));
-    if (!file && deleted) entries.remove(records.key(deleted));
+    if (!file && deleted) PH_TRY(records.remove(deleted, entries));
     deleted = file ? ChunkName{} : name;
   }
   return {};

@@ -5,6 +5,8 @@
 // the last one in a series of deleted chunks stays: it has the time at which the gap ends.
 #pragma once
 
+#include <optional>
+
 #include "store/chunk/chunk_record.h"
 #include "store/chunk/chunk_writer.h"
 
@@ -29,6 +31,7 @@ class ChunkRecorder {
   Result<> prune(const ChunkCategory& c, const Commit& commit, port::WriteBatch& entries);
 
   ChunkRecord newest_;
+  std::optional<ChunkRecord> page_;  // the last one of `newest_`, until a commit has stored it
   ChunkName pruned_until_;
 };
 

@@ -29,14 +29,18 @@ Result<std::string> History::write(const Position& position) const {
   PH_ASSIGN(const auto record, record_before(position));
   if (!record || record->mark == 0) return texts_.write(position);
   const bool unsynced = record->unsynced_from > 0 && position > Position{record->name, record->unsynced_from};
-  return texts_.write(position, record->mark_before(position) | (unsynced ? kUnsyncedMark : 0));
+  PH_ASSIGN(const uint32_t mark, records_.mark_before(*record, position));
+  return texts_.write(position, mark | (unsynced ? kUnsyncedMark : 0));
 }
 
 Result<Position> History::read(std::string_view text, const CommittedChunks& chunks) const {
   PH_ASSIGN(const Position position, read_of_any_node(text));
   PH_ASSIGN(const auto record, record_before(position));
   const uint32_t mark = texts_.mark_of(text);
-  if (record && record->mark_before(position) != (mark & ~kUnsyncedMark)) return other_history("");
+  if (record) {
+    PH_ASSIGN(const uint32_t own, records_.mark_before(*record, position));
+    if (own != (mark & ~kUnsyncedMark)) return other_history("");
+  }
   // An empty chunk may vanish, and so may all traces of an expired category.
   if (position == Position{position.chunk} || !chunks.end().chunk) return position;
   if (position.chunk > chunks.end().chunk) return other_history("lies behind the last stored event, so it ");
