@@ -7,6 +7,7 @@
 #include "core/tally/comparison.h"
 
 #include <algorithm>
+#include <map>
 #include <set>
 #include <tuple>
 #include <utility>
@@ -53,6 +54,25 @@ uint64_t accounted(const Row& row) {
   return row.arrived + row.on_the_way + row.dropped + row.elsewhere + row.missing + row.resolved + row.unknown;
 }
 
+/// A restored relay sends an event again, through another node of the next group. These nodes have then delivered one
+/// event more than the receiver has stored, as if it had forgotten that one. It has not, if its events and duplicates
+/// together are exactly those that all its senders count.
+bool has_all_deliveries(std::span<const View* const> views) {
+  std::map<std::pair<ByteView, uint64_t>, uint64_t> sent;  // by node and upstream
+  uint64_t received = 0, delivered = 0;
+  for (const View* view : views) {
+    received += view->stored + view->duplicates;
+    for (const Received& each : view->tallies) {
+      const Hop& last = each.tally.hops.back();
+      uint64_t& most = sent[{last.node, last.upstream}];
+      most = std::max(most, last.sent);
+      if (!each.ahead.bounded || each.ahead.most > 0) return false;  // the counts are of different moments
+    }
+  }
+  for (const auto& [sender, events] : sent) delivered += events;
+  return delivered == received;
+}
+
 /// The comparison for one upstream of the origin.
 class Comparison {
  public:
@@ -79,7 +99,7 @@ class Comparison {
       }
     // A receiver without files gets a new disk, and its counts begin at zero. The events that it had passed on would
     // all be missing. So what its senders have delivered, but it has no record of, is unknown instead.
-    if (std::ranges::any_of(coverage.views, &View::files)) return;
+    if (std::ranges::any_of(coverage.views, &View::files) || has_all_deliveries(coverage.views)) return;
     const uint64_t unrecorded = excess(delivered + (coverage.passed() ? ahead(*coverage.passed()).least : 0), accepted);
     if (delivered > accepted || direct) forgotten_ = unrecorded;
     // While events flow, the count of a relay lags behind the arrivals, which hides as many forgotten events.
@@ -247,7 +267,9 @@ class Comparison {
   void record_surplus(const Watermark& passed, uint64_t expected, bool by_position) {
     const uint64_t known_missing = finding_.sent_most > latest_.hops.front().sent ? finding_.missing : 0;
     const uint64_t events = excess(stored_ + known_missing, expected);
-    const bool lasted = has_lasted(finding_.new_surplus, events);
+    // No tally can have arrived during a downtime of this node, or during a step of its clock.
+    const bool lasted = has_lasted(finding_.new_surplus, events) && circumstances_.steady;
+    if (events > 0 && !circumstances_.steady) row_.provisional = true;
     if (events > 0 && passed.sent >= finding_.sent_in_run && (by_position || lasted)) {
       finding_.surplus += std::exchange(finding_.new_surplus, {}).events;
       finding_.sent_most = passed.sent;

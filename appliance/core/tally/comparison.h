@@ -57,6 +57,7 @@ struct Circumstances {
   uint64_t now_ms = 0;
   bool origin_replaced = false;  // a node with its name has appeared since its last tally
   bool adopted_arrived = false;  // relays have brought as many events under their own ids as all origins lack
+  bool steady = true;            // this node has been running for kLastingMs, and its clock was not set in that time
 };
 
 /// Compares the views of one flow, of which the first is that of this node if it has one. Updates `findings`.

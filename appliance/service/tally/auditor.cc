@@ -189,6 +189,15 @@ bool Auditor::is_replaced(const View& view) const {
          });
 }
 
+bool Auditor::is_steady() {
+  constexpr std::chrono::milliseconds kClockStepMin = 2s;
+  const Instant now = loop_.now();
+  const WallTime wall = loop_.wall_now();
+  const auto passed = std::chrono::floor<std::chrono::milliseconds>(now - std::exchange(clocks_read_at_, now));
+  if (std::chrono::abs(wall - std::exchange(wall_then_, wall) - passed) >= kClockStepMin) steady_since_ = now;
+  return now - steady_since_ >= std::chrono::milliseconds(kLastingMs);
+}
+
 std::optional<Row> Auditor::compare_flow(const Flow& flow, const std::vector<const View*>& others) {
   const std::optional<View> own = view_of(flow);
   std::vector<const View*> views;
@@ -201,8 +210,8 @@ std::optional<Row> Auditor::compare_flow(const Flow& flow, const std::vector<con
     for (const View& view : members->second) add(view);
   if (views.empty()) return std::nullopt;
   std::vector<Finding> findings = views.front()->findings;
-  Row row =
-      compare(views, findings, {books_.now_ms(), is_replaced(*views.front()), adoption_adds_up(category_of(flow))});
+  Row row = compare(views, findings,
+                    {books_.now_ms(), is_replaced(*views.front()), adoption_adds_up(category_of(flow)), is_steady()});
   if (own && findings != own->findings) {
     // A surplus that a crash erased would hide the next loss.
     const bool urgent = row.missing + row.unconfirmed > 0 || surplus_of(findings) != surplus_of(own->findings);

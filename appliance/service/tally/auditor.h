@@ -73,6 +73,7 @@ class Auditor {
   bool sum_up_adoption();
   bool adoption_adds_up(ByteView category) const { return adopted_arrived_.contains(category); }
   bool is_replaced(const View& view) const;
+  bool is_steady();
   std::optional<Row> compare_flow(const Flow& flow, const std::vector<const View*>& others);
 
   Books& books_;
@@ -92,6 +93,9 @@ class Auditor {
   std::set<Flow> alarmed_;
   std::set<std::string, std::less<>> adopted_arrived_;  // categories, as in Circumstances
   bool any_changed_ = false;
+  Instant steady_since_ = loop_.now();
+  Instant clocks_read_at_ = steady_since_;
+  WallTime wall_then_ = loop_.wall_now();
 };
 
 /// Returns the name of the origin, or else its id.
