@@ -25,10 +25,28 @@ constexpr unsigned kHashThreadsMin = 2;     // one slow hash must not delay all 
 constexpr size_t kHashesWaitingMax = 2048;  // of one address half of them; further CONNECTs are refused as busy
 constexpr int64_t kClockConfirmedSeconds = 5;
 
+std::string first_bytes(port::Files& files, const std::string& path, size_t size) {
+  const auto file = files.open(path, port::OpenMode::read);
+  return file ? port::read_range(**file, 0, size).value_or("") : "";
+}
+
 /// Returns an id of the present boot: a file that shrank over a reboot lost its end in a power cut.
 std::string boot_id(port::Files& files) {
-  const auto file = files.open("/proc/sys/kernel/random/boot_id", port::OpenMode::read);
-  return file ? port::read_range(**file, 0, 36).value_or("") : "";
+  return first_bytes(files, "/proc/sys/kernel/random/boot_id", 36);
+}
+
+std::optional<WallTime> hardware_time(port::Files& files) {
+  constexpr size_t kDigitsMax = 10;  // until the year 2286
+  const std::string seconds = first_bytes(files, "/sys/class/rtc/rtc0/since_epoch", kDigitsMax);
+  if (seconds.empty()) return std::nullopt;
+  return from_unix_ms(std::strtoll(seconds.c_str(), nullptr, 10) * 1000);
+}
+
+/// Real hardware has no snapshots, and its clock may be on a slow bus. The processor of an ARM64 machine does not name
+/// its hypervisor, but the usual ones emulate a PL031.
+bool has_virtual_clock(port::Files& files) {
+  const std::string name = first_bytes(files, "/sys/class/rtc/rtc0/name", 64);
+  return name.contains("pl031") || (!name.empty() && first_bytes(files, "/proc/cpuinfo", 4096).contains(" hypervisor"));
 }
 
 /// Returns true if a time server or the hardware clock confirms the wall clock. A machine without a clock battery
@@ -42,9 +60,8 @@ bool wall_clock_trusted(port::Files& files) {
   if (const auto kernel = io::synchronized_now()) return is_now(to_unix_ms(*kernel) / 1000);
   // ProtectClock= of the unit forbids the question to the kernel.
   if (const auto mark = files.stat("/run/systemd/timesync/synchronized"); mark && *mark) return true;
-  const auto hardware = files.open("/sys/class/rtc/rtc0/since_epoch", port::OpenMode::read);
-  const std::string seconds = hardware ? port::read_range(**hardware, 0, 20).value_or("") : "";
-  return !seconds.empty() && is_now(std::strtoll(seconds.c_str(), nullptr, 10));
+  const std::optional<WallTime> hardware = hardware_time(files);
+  return hardware && is_now(to_unix_ms(*hardware) / 1000);
 }
 
 /// Counts the dead letters of earlier runs, one file in each job, so that commits run between them.
@@ -133,6 +150,7 @@ Result<> Daemon::open_ports() {
   PH_ASSIGN(ports_->data_level, store_->data_level());
   ports_->machine.memory_bytes = io::memory_size();
   ports_->machine.clock_trusted = [this] { return wall_clock_trusted(files_); };
+  if (has_virtual_clock(files_)) ports_->machine.host_clock = [this] { return hardware_time(files_); };
   ports_->read_secret = io::read_secret;
   ports_->kafka = &kafka_;
   ports_->source_files = &guarded_.sources;

@@ -21,6 +21,7 @@
 #include "service/agent/agent.h"
 #include "service/broker/broker.h"
 #include "service/events/line_server.h"
+#include "service/events/pause_watch.h"
 #include "service/events/read_secret.h"
 
 namespace ph::node {
@@ -33,6 +34,7 @@ struct Machine {
   uint64_t memory_bytes = 0;                       // of the machine or control group; 0: unknown
   /// Returns true if a time server or a hardware clock confirms the wall clock now.
   std::function<bool()> clock_trusted = [] { return true; };
+  relay::HostClock host_clock{};  // null, unless this is a virtual machine with a hardware clock
 };
 
 /// The ports of the broker.

@@ -134,6 +134,9 @@ Result<std::unique_ptr<Targets>> Targets::open(const TargetsContext& context) {
   out->renewed_ids_ =
       std::make_unique<relay::RenewedIds>(context.storage.id(), context.ports.loop, context.ports.store);
   PH_TRY(out->renewed_ids_->load());
+  if (const relay::HostClock& host_clock = context.ports.machine.host_clock)
+    out->renewed_ids_->watch(host_clock,
+                             [&committer = context.storage.committer()] { committer.after_next_sync([] {}); });
   for (const auto& u : context.settings.upstreams)
     if (u.protocol == settings::Protocol::link) PH_TRY(out->open_link(u, context));
   for (const auto& u : context.settings.upstreams)
@@ -234,6 +237,7 @@ bool Targets::repeats_write(const port::EventSource& source) const {
 }
 
 void Targets::stop() {
+  if (renewed_ids_) renewed_ids_->check_pause();  // the next run cannot notice it
   if (retained_) retained_->stop();
   for (auto& output : outputs_) output->stop();
 }

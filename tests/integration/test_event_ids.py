@@ -7,6 +7,7 @@ import pytest
 
 from harness import readers, s3
 from harness.appending import alarms, append, text_of, wait_total
+from harness.event_ids import later_id
 from harness.opensearch_mock import MockOpenSearch
 from harness.output_servers import SERVERS, line
 from harness.reloads import changed, reload
@@ -135,11 +136,6 @@ def test_an_edge_and_its_relay_are_restored_together(net):
     assert [one["payload"] for one in envelopes] == sent
     assert max(collections.Counter(one["id"] for one in envelopes).values()) == 1
     assert "events_missing" not in alarms(dc)
-
-
-def later_id(identity, distance):
-    stream, _, position = identity.rpartition("-")
-    return f"{stream}-{int(position, 16) + distance:x}"
 
 
 @pytest.mark.parametrize("envelope", [False, True])

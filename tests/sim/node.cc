@@ -344,7 +344,8 @@ Result<> Node::open(Running& r) {
   };
   const node::Machine machine{.boot_id = "boot-" + std::to_string(boot_),
                               .segment_bytes = options_.segment_bytes,
-                              .clock_trusted = options_.clock_trusted};
+                              .clock_trusted = options_.clock_trusted,
+                              .host_clock = options_.host_clock};
   node::BrokerPorts broker;
   broker.version = options_.version;
   if (node::needs_broker(settings_)) {
@@ -446,8 +447,11 @@ admin::Status Node::status() const {
 }
 
 bool Node::idle() const {
+  return drained() && !running_->assembly->storage().committer().busy() && running_->disk->waiting() == 0;
+}
+
+bool Node::drained() const {
   if (running_->events().changing()) return false;
-  if (running_->assembly->storage().committer().busy() || running_->disk->waiting() > 0) return false;
   for (const auto& u : running_->events().targets().links())
     if (u->status().unacked_events > 0) return false;
   for (const Row& row : rows())

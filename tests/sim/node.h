@@ -22,6 +22,7 @@
 #include "service/agent/agent.h"
 #include "service/broker/broker.h"
 #include "service/cluster/status.h"
+#include "service/events/pause_watch.h"
 #include "service/link/intake.h"
 #include "service/replica/status.h"
 #include "sim/network.h"
@@ -62,6 +63,7 @@ struct NodeOptions {
   std::function<void(Crash)> on_crash;
   /// Returns whether a time server confirms the wall clock.
   std::function<bool()> clock_trusted = [] { return true; };
+  relay::HostClock host_clock{};
   /// Runs at each start, before the broker starts.
   std::function<void(node::Assembly&, Loop&)> on_open;
 };
@@ -136,6 +138,8 @@ class Node {
   admin::Status status() const;
   /// Nothing queued, unread or on its way. Requires up().
   bool idle() const;
+  /// The same, except that the disk may be busy.
+  bool drained() const;
   /// For messages of failed checks.
   std::string describe() const;
 

@@ -23,29 +23,60 @@ struct RenewedRecord {
   PH_FIELDS(version, runs)
 };
 
+bool is_open(const RenewedIds::Run& run) {
+  return run.until == UINT64_MAX;
+}
+
+Result<std::vector<RenewedIds::Run>> stored_runs(port::KeyedStore& store) {
+  PH_ASSIGN(const auto stored, store.get(kRenewedIdsKey));
+  if (!stored) return {};
+  if (const auto record = peer::unpack<RenewedRecord>(*stored); record && record->version == kRenewedIdsVersion)
+    return record->runs;
+  stored::skipping("renewed_ids", kRenewedIdsKey);
+  return {};
+}
+
 }  // namespace
 
 RenewedIds::RenewedIds(const NodeId& self, port::Loop& loop, port::KeyedStore& store)
     : self_(self), loop_(loop), store_(store), began_(static_cast<uint64_t>(to_unix_ms(loop.wall_now()))) {}
 
 Result<> RenewedIds::load() {
-  PH_ASSIGN(const auto stored, store_.get(kRenewedIdsKey));
-  if (!stored) return {};
-  if (const auto record = peer::unpack<RenewedRecord>(*stored); record && record->version == kRenewedIdsVersion)
-    runs_ = record->runs;
-  else
-    stored::skipping("renewed_ids", kRenewedIdsKey);
-  if (runs_.empty() || runs_.front().until != UINT64_MAX) return {};
-  runs_.front().until = began_;
+  PH_ASSIGN(runs_, stored_runs(store_));
+  if (std::ranges::none_of(runs_, is_open)) return {};
+  for (Run& run : runs_)
+    if (is_open(run)) run.until = began_;
   write();
   return {};
 }
 
+Result<bool> RenewedIds::renewed_by_last_run(port::KeyedStore& store) {
+  PH_ASSIGN(const std::vector<Run> runs, stored_runs(store));
+  return std::ranges::any_of(runs, is_open);
+}
+
+void RenewedIds::watch(HostClock host_clock, std::function<void()> sync) {
+  pauses_.emplace(loop_, std::move(host_clock), [this, sync = std::move(sync)](WallTime before) {
+    renew_from(static_cast<uint64_t>(to_unix_ms(before)));
+    sync();
+  });
+}
+
+void RenewedIds::check_pause() {
+  if (pauses_) pauses_->check();
+}
+
+/// A pause shows when the snapshot was taken, so it renews fewer ids, and causes fewer duplicates.
 void RenewedIds::renew(uint64_t known) {
-  if (known != serial_) return;
-  if (serial_++ == 0) runs_.insert(runs_.begin(), Run{.from = began_});
+  check_pause();
+  if (known == serial_) renew_from(began_);
+}
+
+void RenewedIds::renew_from(uint64_t from_ms) {
+  ++serial_;
+  std::erase_if(runs_, [from_ms](const Run& run) { return is_open(run) && run.from >= from_ms; });
+  runs_.insert(runs_.begin(), Run{.from = from_ms, .salt = loop_.random().next()});
   if (runs_.size() > kRunsMax) runs_.pop_back();
-  runs_.front().salt = loop_.random().next();
   write();
 }
 

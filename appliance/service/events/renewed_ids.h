@@ -1,11 +1,14 @@
 // RenewedIds: other ids for the events that entered this node in a run that was rolled back. A process that resumes
 // from a memory snapshot numbers its events a second time, and later nodes and servers would drop them as duplicates
 // (service/link/docs/rollbacks.md). All upstreams share this object, so one of them can notice the rollback for all.
+// Usually the hardware clock shows it first (pause_watch.h).
 //
 // Store: u/renewed, absent until the first rollback.
 #pragma once
 
 #include <cstdint>
+#include <functional>
+#include <optional>
 #include <vector>
 
 #include "codec/event/block.h"
@@ -13,6 +16,7 @@
 #include "port/event_source.h"
 #include "port/keyed_store.h"
 #include "port/loop.h"
+#include "service/events/pause_watch.h"
 
 namespace ph::relay {
 
@@ -31,6 +35,12 @@ class RenewedIds {
   RenewedIds(const NodeId& self, port::Loop& loop, port::KeyedStore& store);
   /// Errors: of reading the store.
   Result<> load();
+  /// Returns true if the last run has renewed its ids. Call it before load().
+  static Result<bool> renewed_by_last_run(port::KeyedStore& store);
+  /// Renews the ids after each pause of the machine. `sync` makes the writes to the store durable soon.
+  void watch(HostClock host_clock, std::function<void()> sync);
+  /// Looks for a pause now. Call it before a decision that a repeated id would make wrong.
+  void check_pause();
 
   /// Returns the number of renewals in this run.
   uint64_t serial() const { return serial_; }
@@ -45,6 +55,7 @@ class RenewedIds {
 
  private:
   StreamId renewed(StreamId stream, uint64_t accepted_ms) const;
+  void renew_from(uint64_t from_ms);
   void write();
 
   const NodeId self_;
@@ -53,6 +64,7 @@ class RenewedIds {
   const uint64_t began_;
   uint64_t serial_ = 0;
   std::vector<Run> runs_;  // latest first
+  std::optional<PauseWatch> pauses_;
 };
 
 }  // namespace ph::relay

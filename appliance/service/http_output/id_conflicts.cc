@@ -25,6 +25,9 @@ IdConflicts::Attempt IdConflicts::sending(const post::Request& request) {
 }
 
 bool IdConflicts::answered(const Attempt& attempt, uint64_t duplicates) {
+  // The first request after a snapshot fails on a connection that the server has forgotten. For all this node knows,
+  // the server has stored it, so the refusals of the retry prove nothing. Only the pause of the machine does.
+  if (duplicates > 0) ids_.check_pause();
   if (duplicates > attempt.maybe_known) ids_.renew(attempt.serial);
   return duplicates > 0 && attempt.own > 0 && attempt.serial != ids_.serial();
 }

@@ -98,9 +98,9 @@ Result<std::unique_ptr<UpstreamOutput>> open_http_output(const OutputContext& co
   PH_ASSIGN(HttpUpstreamOptions options, http_upstream_options(context.settings, from, context.read_secret));
   options.tls = context.tls;
   options.body.self = context.self;
+  RenewedIds& ids = *context.renewed_ids;
+  options.body.stream_of = std::bind_front(&RenewedIds::stream_of, &ids);
   if (options.body.format == post::Format::elasticsearch) {
-    RenewedIds& ids = *context.renewed_ids;
-    options.body.stream_of = std::bind_front(&RenewedIds::stream_of, &ids);
     // At an older level, a start gives later times to lines that were sent before.
     const bool keeps_times = level_has(context.data_level(), ReleaseFeature::arrival_times);
     options.id_conflicts =

@@ -40,9 +40,12 @@ port::KafkaRecord RecordWriter::record_of(const post::Piece& event, const std::s
     entry_ = event.entry;
     key_ = fill(options_.key, block);
     id_.clear();
-    envelope::append_id(id_, block, 0);
+    const StreamId stream = options_.stream_of ? options_.stream_of(block) : block.id.stream;
+    if (stream != block.id.stream) (renewed_ = block).id.stream = stream;
+    const event::Block& sent = stream == block.id.stream ? block : renewed_;
+    envelope::append_id(id_, sent, 0);
     id_prefix_ = id_.rfind('-') + 1;
-    if (options_.envelopes) envelope_.emplace(block, options_.here);
+    if (options_.envelopes) envelope_.emplace(sent, options_.here);
   }
   id_.resize(id_prefix_);
   id_.append(fmt::format("{:x}", event.position()));

@@ -1,6 +1,7 @@
 // RecordWriter: makes the topic, key, value and identity of the Kafka record of an event. Pure.
 #pragma once
 
+#include <functional>
 #include <optional>
 #include <string>
 
@@ -15,6 +16,8 @@ struct RecordOptions {
   std::string key;
   envelope::Here here;
   bool envelopes = false;
+  /// Returns the stream in the ids of a block. Null: its own.
+  std::function<StreamId(const event::Block&)> stream_of{};
 };
 
 /// Returns a valid name of a topic. A slash becomes a dot. If other characters are replaced or cut, the name ends with
@@ -35,7 +38,8 @@ class RecordWriter {
   std::string fill(const std::string& text, const event::Block& block) const;
 
   const RecordOptions options_;
-  const post::Entry* entry_ = nullptr;  // of the last record; the next three members belong to it
+  const post::Entry* entry_ = nullptr;  // of the last record; the next four members belong to it
+  event::Block renewed_;                // its block, if `stream_of` changes the id
   std::string key_;
   size_t id_prefix_ = 0;
   std::optional<envelope::Envelope> envelope_;

@@ -217,6 +217,7 @@ void S3Output::add_status(relay::UpstreamStatus& to) const {
 // --- uploads
 
 void S3Output::send(const post::Request& events, size_t server, Done done) {
+  ids_.check_pause();
   const auto attempt =
       std::make_shared<Attempt>(events, server, std::move(done), ledger_.digest(events), ids_.serial());
   ++in_flight_;
