@@ -2,12 +2,14 @@
 
 #include <algorithm>
 
+#include "base/hash.h"
 #include "base/limits.h"
 #include "base/release_features.h"
 #include "core/settings/inputs.h"
 #include "node/audit_wiring.h"
 #include "service/admin/dead_letter_service.h"
 #include "service/bridge/options.h"
+#include "service/events/renewed_ids.h"
 #include "service/link/pending_far_acks.h"
 #include "store/spool/handover.h"
 #include "store/tally/spool_counts.h"
@@ -140,6 +142,8 @@ Result<std::unique_ptr<spool::SegmentLog>> RouteQueues::open_log(const std::stri
                                                                  spool::SegmentLogOptions options) {
   options.name = name;
   options.opened_at = ports_.loop.wall_now();
+  options.boot = ports_.machine.boot_id.empty() ? 0 : fnv1a(ports_.machine.boot_id);
+  PH_ASSIGN(options.rolled_back, relay::RenewedIds::renewed_by_last_run(ports_.store));
   options.on_damaged = [&store = ports_.store, name](uint64_t first, uint64_t last) {
     return relay::PendingFarAcks::withhold(store, name, {first, last});
   };

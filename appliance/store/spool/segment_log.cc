@@ -95,12 +95,13 @@ uint64_t LogImpl::append(Slice block, uint64_t events, WallTime accepted_at) {
 }
 
 Result<> LogImpl::skip_reserved() {
-  PH_ASSIGN(const auto reserved, stored_number(store_, reserved_.key()));
-  if (!reserved) return {};
+  PH_ASSIGN(const auto stored, store_.get(reserved_.key()));
+  if (!stored) return {};
+  const uint64_t reserved = options_.rolled_back ? 0 : reserved_.maybe_lost_until(*stored);
   port::WriteBatch entries;
   entries.remove(reserved_.key());
-  if (*reserved <= end_.end) return store_.write(entries, true);
-  next_ = std::max(next_, *reserved);
+  if (reserved <= end_.end) return store_.write(entries, true);
+  next_ = std::max(next_, reserved);
   append(filler_block(end_.epoch, end_.end, next_ + 1), 0, options_.opened_at);
   begin(entries);
   PH_TRY(flush());
@@ -250,6 +251,7 @@ void LogImpl::undo_parts(std::vector<Part>& parts) {
 }
 
 void LogImpl::finished(const Result<>& outcome) {
+  if (!outcome) reserved_.group_failed();
   if (!group_) {
     PH_ASSERT(doomed_ && !outcome, "finished() follows begin()");
     doomed_ = false;
