@@ -171,16 +171,27 @@ port::Pulled LogSource::next(size_t bytes_max) {
 void LogSource::answered(const std::string& receiver) {
   if (renewing_ || unconfirmed_.erase(receiver) == 0) return;
   ++confirming_;
-  auto removed = std::make_shared<bool>(false);
+  store_unconfirmed([this] {
+    --confirming_;
+    signals_.wake();
+  });
+}
+
+/// A full disk must not stop the delivery that frees it, so `tried` also runs after a failure. The write is then
+/// repeated: with the old entry, the next start would take the events that were sent since for a sign of a restore.
+void LogSource::store_unconfirmed(port::Task tried) {
+  constexpr Duration kWriteAgainAfter = 1s;
+  auto written = std::make_shared<bool>(false);
   port::WriteBatch batch;
   write_unconfirmed(target_key(log_, options_, "unconfirmed"), unconfirmed_, batch);
-  disk_.run([removed, batch = std::move(batch), &store = store_] { *removed = store.write(batch, true).has_value(); },
-            guarded(token_, [this, removed] {
-              // A full disk must not stop the delivery that frees it. The entry then causes at most a renewal.
-              if (!*removed)
+  disk_.run([written, batch = std::move(batch), &store = store_] { *written = store.write(batch, true).has_value(); },
+            guarded(token_, [this, written, tried = std::move(tried)]() mutable {
+              if (!*written) {
                 log_warn("spool_confirmation_not_written", {{"route", options_.route}, {"target", options_.target}});
-              --confirming_;
-              signals_.wake();
+                if (!confirm_again_) confirm_again_ = loop_.make_timer();
+                confirm_again_->start(kWriteAgainAfter, [this] { store_unconfirmed([] {}); });
+              }
+              tried();
             }));
 }
 

@@ -110,6 +110,7 @@ class LogSource final : public port::EventSource {
   Result<> load();
   bool move(StreamId stream, uint64_t settled);
   void apply_limits();
+  void store_unconfirmed(port::Task tried);
 
   const LogSourceOptions options_;
   SegmentLog& log_;
@@ -127,6 +128,7 @@ class LogSource final : public port::EventSource {
 
   std::map<std::string, uint64_t> unconfirmed_;  // by receiver
   size_t confirming_ = 0;                        // open writes
+  std::unique_ptr<port::Timer> confirm_again_;   // after a failed one
   bool renewing_ = false;                        // the new stream id is not durable yet
   std::shared_ptr<void> token_ = std::make_shared<bool>();
 };
