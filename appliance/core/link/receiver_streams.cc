@@ -296,8 +296,10 @@ class Streams : public ReceiverStreams {
     out.stream = key.stream;
     Stream* s = find(key);
     if (!s) return out;
-    // Behind the checkpoint, a sender that is rolled back later could not notice that it has other events.
-    s->settle(s->checkpoint.end == 0 ? settled : std::min(settled, s->checkpoint.end));
+    // RESUME brings no checkpoint, so it settles only positions that were accepted here. Suppose that a clone has sent
+    // its own events to another receiver. If it closed the holes here, the original would find its checkpoint intact,
+    // and would take its events in those holes for delivered.
+    s->settle(s->checkpoint.end == 0 ? settled : std::min(settled, s->accepted.contiguous_from(s->settled)));
     out.settled = s->settled;
     out.highest = s->highest;
     for (const Range& r : s->accepted.list()) out.accepted.push_back({r.first, r.last});
