@@ -215,6 +215,7 @@ bool LostFiles::resume_in(Generation& g, const Archive& archive, bool is_gone) {
   ++parts_.tail_stats.archives;
   index_.learn(archive, log_of(g));
   note_examined(archive, true);
+  store_time();  // a reload keeps the open archive without examining it, and must not take it for a new one
   if (const auto displaced = displaced_.find(log_of(g)); displaced != displaced_.end() && displaced->second == g.id)
     compressed_in_stop_[displaced->first] = archive.stat.birth_ns;
   g.prefix = Prefix::of(file->prefix());
