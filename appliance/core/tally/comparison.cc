@@ -57,10 +57,11 @@ uint64_t accounted(const Row& row) {
 /// A restored relay sends an event again, through another node of the next group. These nodes have then delivered one
 /// event more than the receiver has stored, as if it had forgotten that one. It has not, if its events and duplicates
 /// together are exactly those that all its senders count.
-bool has_all_deliveries(std::span<const View* const> views) {
+bool has_all_deliveries(const Coverage& coverage) {
+  if (std::ranges::count(coverage.steps, true, &Coverage::Step::last) < 2) return false;
   std::map<std::pair<ByteView, uint64_t>, uint64_t> sent;  // by node and upstream
   uint64_t received = 0, delivered = 0;
-  for (const View* view : views) {
+  for (const View* view : coverage.views) {
     received += view->stored + view->duplicates;
     for (const Received& each : view->tallies) {
       const Hop& last = each.tally.hops.back();
@@ -99,7 +100,7 @@ class Comparison {
       }
     // A receiver without files gets a new disk, and its counts begin at zero. The events that it had passed on would
     // all be missing. So what its senders have delivered, but it has no record of, is unknown instead.
-    if (std::ranges::any_of(coverage.views, &View::files) || has_all_deliveries(coverage.views)) return;
+    if (std::ranges::any_of(coverage.views, &View::files) || has_all_deliveries(coverage)) return;
     const uint64_t unrecorded = excess(delivered + (coverage.passed() ? ahead(*coverage.passed()).least : 0), accepted);
     if (delivered > accepted || direct) forgotten_ = unrecorded;
     // While events flow, the count of a relay lags behind the arrivals, which hides as many forgotten events.
@@ -144,31 +145,41 @@ class Comparison {
   ///   the run of the origin is no successor of the previous one         forgets its surplus
   ///   only its clock has shown a surplus, and that clock was set back   forgets that part
   void update_finding() {
+    const uint64_t sent = latest_.hops.front().sent;
+    if (sent < std::exchange(finding_.sent_last, sent)) finding_.count_fell = true;
     if (coverage_.passed()) follow_run(*coverage_.passed());
     share_findings();
     if (coverage_.passed()) review_timed_surplus(*coverage_.passed());
     if (const uint64_t bounds = coverage_.bounds.total() + inherited_; std::exchange(finding_.bounds, bounds) != bounds)
       finding_.bounds_used = bounds;
-    finding_.sent_most = std::max(finding_.sent_most, latest_.hops.front().sent);
+    finding_.sent_most = std::max(finding_.sent_most, sent);
     if (const Watermark* const passed = coverage_.passed()) {
       const Ahead overtaking = ahead(*passed);
       if (overtaking.bounded) use_upper_bound(*passed, overtaking);
+      // The upper bound falls when the recent arrivals are forgotten, also without a further tally.
+      if (finding_.missing > finding_.resolved && overtaking.most > overtaking.least) row_.provisional = true;
       // After the origin's clock is set back, its earlier events seem to overtake each watermark, and there is no upper
-      // bound for hours. If the counts of an idle origin agree exactly, nothing is missing all the same.
+      // bound for hours. The count of an idle origin serves as one, if it agrees exactly, or if nothing has arrived
+      // lately.
+      const uint64_t expected = passed->sent + finding_.surplus + overtaking.least;
       if (overtaking.from_the_future && passed->whole_before_ms > passed->made_ms &&
-          stored_ + dropped_ == passed->sent + finding_.surplus + overtaking.least &&
-          finding_.sent_most == passed->sent)
-        finding_.missing = finding_.resolved = 0;
+          finding_.sent_most == passed->sent &&
+          (stored_ + dropped_ == expected || (stored_ + dropped_ < expected && overtaking.most == 0))) {
+        finding_.missing = std::min(finding_.missing, expected - stored_ - dropped_);
+        finding_.resolved = std::min(finding_.resolved, finding_.missing);
+      }
       use_lower_bound(*passed, overtaking.least);
     }
   }
 
   /// A clone of the origin reports 150 events while 650 have arrived, which is a surplus of 500. Then the original
   /// reports its 600. With that surplus, 1,100 would be expected, and 450 missing. So a surplus holds only for the
-  /// successors of its run. A clone that has begun as a successor of the original is none when the two take turns.
+  /// successors of its run. A clone that has begun as a successor of the original is none when the two take turns,
+  /// which their counts show before their watermarks do.
   void follow_run(const Watermark& passed) {
     const uint32_t run = passed.runs.empty() ? 0 : passed.runs.back();
-    const bool succeeds = std::ranges::count(passed.runs, finding_.run) > 0;
+    const bool succeeds = std::ranges::count(passed.runs, finding_.run) > 0 && !finding_.count_fell;
+    if (run != finding_.run) finding_.count_fell = false;
     if (run != finding_.run && (!succeeds || run == finding_.left_run)) {
       finding_.left_run = finding_.run;
       finding_.sent_most += std::exchange(finding_.surplus, 0);

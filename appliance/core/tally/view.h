@@ -60,9 +60,11 @@ struct Finding {
   uint64_t unverified = 0;     // of those, an operator has closed so many
   uint32_t left_run = 0;       // the last one that was followed by no successor
   TimedSurplus timed{};        // until a watermark with a higher count
+  uint64_t sent_last = 0;      // in the latest tally
+  bool count_fell = false;     // since `run` is followed
   PH_FIELDS(upstream, missing, resolved, from_ms, to_ms, suspected_ms, unconfirmed, unconfirmed_resolved, surplus,
             new_surplus, sent_most, run, sent_in_run, bounds, bounds_used, peer::kMayEnd, merged_closed, open,
-            unverified, left_run, timed)
+            unverified, left_run, timed, sent_last, count_fell)
   bool operator==(const Finding&) const = default;
 };
 
