@@ -182,6 +182,8 @@ Result<> Targets::open_link(const settings::Upstream& from, const TargetsContext
                                     context.interest.categories_of(from.name)));
   PH_ASSIGN(auto inbox, open_inbox(from, context, *commands_, *retained_));
   upstream->use_commands(*commands_, inbox.get());
+  // A relay may be lost with retained values, while the link to the next one is open already.
+  upstream->on_failover = std::bind_front(&relay::RetainedExchange::connected, retained_.get());
   if (inbox) outputs_.insert(outputs_.begin(), std::move(inbox));
   links_.push_back(upstream.get());
   upstreams_.push_back(upstream.get());

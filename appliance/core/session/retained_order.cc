@@ -1,6 +1,7 @@
 #include "core/session/retained_order.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "base/hash.h"
 
@@ -17,6 +18,15 @@ bool is_younger(const Message& message, const Message& other) {
   const auto [low, high] = std::minmax(message.stamp.version, other.stamp.version);
   const Duration margin = high - low <= kCloseVersions ? kRetainedAgeMargin : kLinkDelay;
   return message.age_exact && message.received > other.received + margin;
+}
+
+/// Returns true if the versions claim that `inexact` was published later than its age permits.
+bool has_impossible_lead(const Message& inexact, const Message& exact) {
+  if (inexact.age_exact || !exact.age_exact) return false;
+  if (inexact.stamp.version <= exact.stamp.version || exact.stamp.version < kFirstRetainedVersion) return false;
+  const uint64_t lead_ms = (inexact.stamp.version - exact.stamp.version) / kRetainedVersionsPerMs;
+  const Duration lead_max = inexact.received - exact.received + kRetainedAgeMargin;
+  return std::cmp_greater(lead_ms, lead_max / std::chrono::milliseconds(1));
 }
 
 }  // namespace
@@ -36,6 +46,11 @@ bool replaces(const Message& fresh, const Message& present) {
                        present.stamp.version >= kFirstRetainedVersion;
   if (!ordered && is_younger(fresh, present)) return true;
   if (!ordered && is_younger(present, fresh)) return false;
+  // A datacenter is off for an unknown time. Its gateway is replaced meanwhile, by one whose clock is an hour slow. The
+  // stored value then has no exact age, and its version would beat the new gateway's values. But that version is
+  // impossible, so the value that is in use wins: the one that a link brings now, or that a client has published here.
+  if (!ordered && fresh.from_link && has_impossible_lead(present, fresh)) return true;
+  if (!ordered && present.path == 0 && has_impossible_lead(fresh, present)) return false;
   return fresh.stamp > present.stamp;
 }
 

@@ -287,10 +287,18 @@ class Upstream::Link : public port::ConnectionHandler {
 
   void ended() {
     if (reporter_) idle_limit_.broke(std::min(up_.loop_.now() - input_at_, reporter_->heartbeat()), up_.loop_.now());
+    if (reporter_ && !up_.stopped_ && has_successor()) up_.on_failover();
     reporter_.reset();
     commands_.reset();
     up_.far_check_->disconnected(index_);
     up_.link_ended(place());
+  }
+
+  /// Returns true if another address is connected, and takes the events of this one.
+  bool has_successor() const {
+    return std::ranges::any_of(up_.links_, [this](const auto& other) {
+      return other->place() != place() && up_.sender_->state(other->index_) == link::ReceiverState::ready;
+    });
   }
 
   size_t place() const { return index_ / up_.options_.connections; }

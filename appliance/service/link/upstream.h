@@ -101,6 +101,8 @@ class Upstream final : public UpstreamOutput {
   void announce(const StateAnnouncements& all);
   /// Returns true if a receiver has answered on an open connection.
   bool connected() const;
+  /// Runs when a connection has ended while another address is connected.
+  std::function<void()> on_failover = [] {};
   /// Returns the longest heartbeat that the receivers permit for the senders of this node.
   link::RelayLimit relay_limit() const;
   /// Call it before start(). `tallies` must outlive the upstream.
