@@ -110,6 +110,8 @@ void Operator::routine() {
 }
 
 void Operator::rename_route(size_t host) {
+  // After a resume, the disk of the twin run may have the new name already, while its queue is still to be moved.
+  if (stage_.plan.hosts[host].renames > 0) return;
   ++stage_.plan.hosts[host].renames;
   reload(host, "another name of its route");
 }
@@ -211,6 +213,8 @@ void Operator::resume(Stage& future) {
   Node& node = *stage_.hosts[victim].node;
   const Duration age = future.world.now() - world_.now();
   stage_.note(node.name() + " resumes from a snapshot that is " + std::to_string(age / 1s) + " s old");
+  constexpr Duration kRestoreTakes = 5s;
+  stage_.hosts[victim].paused = age + kRestoreTakes;
   DiskLoss loss = disks_before_loss(future);
   // Events that the victim has not committed can still vanish in a crash.
   if (node.between_commits()) loss.after = find_events(bytes_below(node.files(), "/"));

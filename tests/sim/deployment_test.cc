@@ -109,6 +109,18 @@ TEST(Deployments, seeds_with_sites_that_once_failed) {
       15000485,  // a relay with two upstreams is rolled back to the time before its first event
       15001620,  // as 15000485, behind another relay
       15001711,  // as 15000485, with a group of receivers
+      16001764,  // an edge resumes from a snapshot of its memory, and crashes before its link connects
+      16001949,  // a restored relay sends an event again, through another node of a group
+      17000740,  // the clock of a receiver is set forward while events seem to be a surplus
+      15000058,  // a wiped edge with a slow clock writes a retained topic while its datacenter has no power
+      21000214,  // an edge whose clock was set back loses power with retained values in its spool
+      21000759,  // as 15000058, and the old value returns to the wiped node
+      21000999,  // a reload follows a start that has found its log compressed
+      21001384,  // a clone settles the positions that its original has sent to other receivers
+      22001414,  // a second path brings lost events after the clock of their origin was set back
+      22005764,  // an origin counts events twice whose route was renamed, and its receiver is wiped
+      22007529,  // the first watermark of a clone follows a surplus of its original
+      23008815,  // a relay is lost with retained values, while the link to the other one stays open
   };
   std::map<std::string, uint64_t> totals;
   for (const uint64_t seed : kSeeds)

@@ -454,7 +454,10 @@ std::vector<std::string> EventPlane::run() {
   if (!world_.run_until([this] { return at_rest(); }, std::chrono::minutes(10), 1s))
     complain(world_.spins() ? "spins" : "does not come to rest within 10 minutes");
   world_.run_for(5s);
-  if (complaints_.empty() && !at_rest()) complain("was at rest, and is no more");
+  // The agent deletes its delivered files in these seconds, so the disk may be in the middle of that write.
+  const bool drained = std::ranges::all_of(nodes_, [](const auto& n) { return n.second->up() && n.second->drained(); });
+  if (complaints_.empty() && !(drained && world_.run_until([this] { return at_rest(); }, 1s, 10ms)))
+    complain("was at rest, and is no more");
   check_acknowledged();
   check_files();
   if (complaints_.empty()) check_accounts();
