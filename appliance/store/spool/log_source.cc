@@ -4,7 +4,6 @@
 #include <utility>
 
 #include "base/coding.h"
-#include "base/guarded.h"
 #include "base/log.h"
 #include "base/release_rule.h"
 #include "base/stored_records.h"
@@ -26,18 +25,6 @@ std::optional<uint64_t> set_stream_outcome(const StreamIdentity& identity, LogQu
   queue.counts().refused(stream, first, last, count, outcome.events);
   return stream == identity.id() ? queue.set_outcome(first, last, outcome)
                                  : queue.late().set_outcome(stream, first, last, outcome);
-}
-
-void write_unconfirmed(const std::string& key, const std::map<std::string, uint64_t>& ends, port::WriteBatch& batch) {
-  std::string value;
-  for (const auto& [receiver, end] : ends) {
-    put_sized(value, receiver);
-    put_varint(value, end);
-  }
-  if (value.empty())
-    batch.remove(key);
-  else
-    batch.put(key, value);
 }
 
 /// Delivers the settled records from `far` on whose far acknowledgement is awaited once more, as a late range.
@@ -75,7 +62,6 @@ LogSource::LogSource(LogSourceOptions options, SegmentLog& log, LogRetention& re
       log_(log),
       retention_(retention),
       loop_(loop),
-      disk_(disk),
       store_(store),
       queue_(options_, log, loop, [this] { signals_.wake_if_waiting(); }),
       limits_(options_, log, loop, queue_, [this] { apply_limits(); }),
@@ -84,7 +70,8 @@ LogSource::LogSource(LogSourceOptions options, SegmentLog& log, LogRetention& re
           [this] { writer_.changed(Write::later); }),
       stream_(target_key(log_, options_, "stream"), log, loop, disk, store),
       writer_(options_, {queue_, limits_, letters_, stream_, signals_, retention}, target_key(log_, options_, "cursor"),
-              target_key(log_, options_, "waited"), loop, disk, store) {}
+              target_key(log_, options_, "waited"), loop, disk, store),
+      unconfirmed_(target_key(log_, options_, "unconfirmed"), loop, disk, store, [this] { signals_.wake(); }) {}
 
 Result<std::unique_ptr<LogSource>> LogSource::open(LogSourceOptions options, SegmentLog& log, LogRetention& retention,
                                                    port::Loop& loop, port::DiskQueue& disk, port::KeyedStore& store,
@@ -119,16 +106,7 @@ Result<> LogSource::load() {
     log_warn("spool_ages_lost", {{"route", options_.route}, {"target", options_.target}});
   }
   if (waited && !options_.keep) batch.remove(target_key(log_, options_, "waited"));
-  PH_ASSIGN(const auto unconfirmed, store_.get(target_key(log_, options_, "unconfirmed")));
-  if (options_.link)
-    for (const std::string& receiver : stream_.receivers()) unconfirmed_[receiver] = log_.durable_end();
-  for (Reader in(unconfirmed ? ByteView(*unconfirmed) : ByteView()); in.ok() && !in.at_end();) {
-    const auto it = unconfirmed_.find(std::string(in.sized()));
-    const uint64_t end = in.varint();
-    if (in.ok() && it != unconfirmed_.end()) it->second = end;
-  }
-  if (unconfirmed || !unconfirmed_.empty())
-    write_unconfirmed(target_key(log_, options_, "unconfirmed"), unconfirmed_, batch);
+  PH_TRY(unconfirmed_.load(options_.link ? stream_.receivers() : std::set<std::string>(), log_.durable_end(), batch));
   PH_TRY(store_.write(batch, false));
   PH_TRY(letters_.load(queue_.settled()));
   watch_ = log_.watch([this] { apply_limits(); });
@@ -147,7 +125,7 @@ std::vector<port::OpenStream> LogSource::open_streams() {
   open.far = stream_.far();
   // A receiver is on disk before it gets the first record.
   open.assigned = stream_.receivers().empty() ? open.settled : log_.durable_end();
-  open.assigned_at = unconfirmed_;
+  open.assigned_at = unconfirmed_.ends();
   open.receivers.assign(stream_.receivers().begin(), stream_.receivers().end());
   std::vector<port::OpenStream> all{open};
   for (const LateRange& r : queue_.late().ranges()) all.push_back({r.stream, r.settled, r.far, r.last, open.receivers});
@@ -158,7 +136,7 @@ port::Pulled LogSource::next(size_t bytes_max) {
   signals_.set_waiting(true);
   if (renewing_) return port::NotReady{};
   LogQueue::Pulled pulled;
-  if (confirming_ == 0 && !letters_.full()) pulled = queue_.next(stream_.id(), bytes_max, writer_.by_sink());
+  if (!unconfirmed_.changing() && !letters_.full()) pulled = queue_.next(stream_.id(), bytes_max, writer_.by_sink());
   signals_.set_waiting(!pulled.batch);
   if (pulled.batch)
     queue_.counts().handed_out(*pulled.batch, pulled.batch->stream == stream_.id() && !options_.parked_changed);
@@ -169,30 +147,7 @@ port::Pulled LogSource::next(size_t bytes_max) {
 }
 
 void LogSource::answered(const std::string& receiver) {
-  if (renewing_ || unconfirmed_.erase(receiver) == 0) return;
-  ++confirming_;
-  store_unconfirmed([this] {
-    --confirming_;
-    signals_.wake();
-  });
-}
-
-/// A full disk must not stop the delivery that frees it, so `tried` also runs after a failure. The write is then
-/// repeated: with the old entry, the next start would take the events that were sent since for a sign of a restore.
-void LogSource::store_unconfirmed(port::Task tried) {
-  constexpr Duration kWriteAgainAfter = 1s;
-  auto written = std::make_shared<bool>(false);
-  port::WriteBatch batch;
-  write_unconfirmed(target_key(log_, options_, "unconfirmed"), unconfirmed_, batch);
-  disk_.run([written, batch = std::move(batch), &store = store_] { *written = store.write(batch, true).has_value(); },
-            guarded(token_, [this, written, tried = std::move(tried)]() mutable {
-              if (!*written) {
-                log_warn("spool_confirmation_not_written", {{"route", options_.route}, {"target", options_.target}});
-                if (!confirm_again_) confirm_again_ = loop_.make_timer();
-                confirm_again_->start(kWriteAgainAfter, [this] { store_unconfirmed([] {}); });
-              }
-              tried();
-            }));
+  if (!renewing_) unconfirmed_.confirm(receiver);
 }
 
 void LogSource::apply_limits() {
@@ -310,7 +265,7 @@ void LogSource::renew(StreamId stream) {
   queue_.rewind();
   stream_.renew(queue_.settled(), [this] {
     renewing_ = false;
-    while (!unconfirmed_.empty()) answered(std::string(unconfirmed_.begin()->first));  // no receiver has the new stream
+    unconfirmed_.confirm_all();  // no receiver has the new stream
     signals_.wake();
   });
 }

@@ -5,15 +5,12 @@
 //   limits   drops events above spool.max or keep   backlog_limits.h
 //   letters  dead letters until they are in a file  pending_letters.h
 //   stream   id, receivers and far position         stream_identity.h
+//   ends     show a restored disk to a receiver     unconfirmed_ends.h
 //   writer   stores the state of the others         cursor_writer.h
 //
 // Every record contains the number of events before it. The delivered events of a target are therefore the number at
 // its cursor, minus the number at its beginning, minus dropped and dead-lettered events. No counter exists only in
 // memory, and a start needs no scan.
-//
-// A restored disk is noticed when a receiver has more positions than the log had at the start. New records would hide
-// that after another restart. The store entry `unconfirmed` (for each receiver: sized address, varint) keeps that end
-// of the log until the receiver has answered. No record leaves while the entry is being changed.
 //
 // The cursor moves in one of two ways, never both:
 //   advanced()         an upstream: the cursor is written within persist_after, in one batch with the counters
@@ -46,6 +43,7 @@
 #include "store/spool/pending_letters.h"
 #include "store/spool/segment_log.h"
 #include "store/spool/stream_identity.h"
+#include "store/spool/unconfirmed_ends.h"
 
 namespace ph::spool {
 
@@ -110,13 +108,11 @@ class LogSource final : public port::EventSource {
   Result<> load();
   bool move(StreamId stream, uint64_t settled);
   void apply_limits();
-  void store_unconfirmed(port::Task tried);
 
   const LogSourceOptions options_;
   SegmentLog& log_;
   LogRetention& retention_;
   port::Loop& loop_;
-  port::DiskQueue& disk_;
   port::KeyedStore& store_;
   OutputSignals signals_{loop_};
   LogQueue queue_;
@@ -126,11 +122,8 @@ class LogSource final : public port::EventSource {
   CursorWriter writer_;
   std::shared_ptr<void> watch_;
 
-  std::map<std::string, uint64_t> unconfirmed_;  // by receiver
-  size_t confirming_ = 0;                        // open writes
-  std::unique_ptr<port::Timer> confirm_again_;   // after a failed one
-  bool renewing_ = false;                        // the new stream id is not durable yet
-  std::shared_ptr<void> token_ = std::make_shared<bool>();
+  UnconfirmedEnds unconfirmed_;
+  bool renewing_ = false;  // the new stream id is not durable yet
 };
 
 }  // namespace ph::spool
