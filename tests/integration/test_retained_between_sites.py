@@ -137,6 +137,30 @@ def test_stranded_values_arrive_late_and_replace_neither_a_newer_value_nor_a_del
     stays_everywhere([dc, gateway], {DOOR: "2"})
 
 
+def test_a_subscriber_that_returns_after_a_start_gets_the_deletion_behind_a_stranded_value(sites):
+    dc = sites.datacenter()
+    relays = [sites.relay(dc, name) for name in ("relay-1", "relay-2")]
+    gateway = sites.gateway(*relays, down=())
+    with contextlib.ExitStack() as stack:
+        stack.callback((writer := Device(broker_at(gateway.mqtt_port), "writer")).stop)
+        stack.callback((reader := Device(broker_at(dc.mqtt_port), "reader", ["shops/#"], durable=False)).stop)
+        reader.wait_idle()
+        sites.cut(*relays)
+        writer.publish(LAMP, [1], 1, retain=True).wait_idle()
+        gateway.wait_idle(WAIT)
+        failed = wait_until(lambda: next((one for one in relays if one.waiting()), None), WAIT, "a relay has the value")
+        failed.kill()
+        sites.mend(*relays)
+        writer.publish(LAMP, [None], 1, retain=True)
+        reader.wait(lambda: (LAMP, None) in reader.received)
+    dc.restart()
+    failed.start().wait_idle(WAIT)
+    dc.wait_idle(WAIT)
+    with contextlib.ExitStack() as stack:
+        stack.callback((reader := Device(broker_at(dc.mqtt_port), "reader", ["shops/#"], durable=False)).stop)
+        reader.wait(lambda: reader.numbers(LAMP) == [1, None])
+
+
 @pytest.mark.parametrize("slow", [None, "shop-1", "dc"])
 def test_the_later_write_wins_if_both_ends_write_during_an_outage(sites, slow):
     sites.clocks[slow] = "-5m"

@@ -21,6 +21,15 @@ session::MessagePtr present_again(ByteView topic, const WorkerContext& context, 
   return copy;
 }
 
+/// A subscriber that returns after a start gets the late message from the kept ones. Its new subscription would bring
+/// the present value, but no deletion. So that is kept, too, although it is no event.
+session::MessagePtr as_kept_copy(const session::Message& present) {
+  auto copy = std::make_shared<session::Message>(present);
+  copy->origin = {};
+  copy->from_link = true;
+  return copy;
+}
+
 }  // namespace
 
 Worker::Worker(uint32_t index, const BrokerParts& broker, port::Loop& loop, port::Network& network)
@@ -146,6 +155,7 @@ void Worker::publish_event(const session::MessagePtr& message, Duration age, Eve
   // showing the old state, so it gets that value again.
   if (const auto present =
           message->retain && !stamped->retain ? present_again(message->topic, context_, retained_) : nullptr) {
+    if (kept) links.keep(as_kept_copy(*present), kind, completion);
     completion->hold();
     release_when_stored(router_.route(present, nullptr, completion).quorum);
   }
