@@ -53,8 +53,12 @@ Result<std::vector<LogReader>> readers_of(port::KeyedStore& store, const std::st
     uint64_t needed = cursor->settled;
     for (const LateRange& late : cursor->late)
       if (late.settled < late.last) needed = std::min(needed, late.settled);
-    out.push_back(
-        {std::string(name.substr(0, name.size() - kCursorEntry.size())), {}, cursor->settled, needed, needed});
+    out.push_back({std::string(name.substr(0, name.size() - kCursorEntry.size())),
+                   {},
+                   cursor->settled,
+                   needed,
+                   needed,
+                   cursor->events});
     return true;
   }));
   PH_ASSIGN(const auto floor, stored_number(store, store_prefix(log) + "floor"));

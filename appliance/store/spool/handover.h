@@ -25,6 +25,7 @@ struct LogReader {
   /// far acknowledgement. A change of the configuration may discard a log only behind this position.
   uint64_t needed = 0;
   uint64_t undelivered = 0;  // the same without regard to far acknowledgements
+  uint64_t events = 0;       // before `settled`
 };
 
 Result<std::vector<LogReader>> readers_of(port::KeyedStore& store, const std::string& log);

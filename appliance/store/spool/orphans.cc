@@ -26,6 +26,12 @@ void count(const SpoolReport& report, uint64_t from, uint64_t to, Orphan& orphan
   }
 }
 
+/// Returns true if only records without events wait for the reader. A route appends such a summary of its retained
+/// values when a link opens or fails, and its successor will append its own.
+bool lacks_no_event(const LogReader& reader, const SpoolReport& report) {
+  return reader.needed == reader.settled && reader.events == report.end->events;
+}
+
 class Finder {
  public:
   Finder(port::Files& files, port::KeyedStore& store, const std::string& directory)
@@ -39,7 +45,8 @@ class Finder {
     } else if (report->end) {
       PH_ASSIGN(const auto readers, readers_of(store_, route));
       uint64_t from = readers.empty() ? 0 : UINT64_MAX;
-      for (const LogReader& reader : readers) from = std::min(from, reader.needed);
+      for (const LogReader& reader : readers)
+        if (!lacks_no_event(reader, *report)) from = std::min(from, reader.needed);
       count(*report, from, report->end->end, orphan);
     } else {
       for (const SegmentReport& s : report->segments) orphan.bytes += s.bytes > kRecordsOffset ? s.bytes : 0;
@@ -64,7 +71,7 @@ class Finder {
       }
       if (!report->end) continue;
       if (!left) {
-        left = report->end->end;
+        left = lacks_no_event(reader, *report) ? reader.needed : report->end->end;
         std::string value;
         put_key(value, *left);
         notes_.put(key, value);

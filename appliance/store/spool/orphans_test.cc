@@ -28,7 +28,8 @@ struct OrphansTest : testing::Test {
 
   void SetUp() override { log_configure(LogLevel::off, false); }
   /// Starts with the route, appends `add` records, and settles the first target at `settled`.
-  void run(const std::string& route, const std::vector<std::string>& targets, int add, uint64_t settled = 0) {
+  void run(const std::string& route, const std::vector<std::string>& targets, int add, uint64_t settled = 0,
+           uint64_t events = 1) {
     auto log = SegmentLog::open({route, "/data/spool/" + route, 4096}, files, store, random).value();
     LogRetention retention(*log, targets);
     std::vector<std::unique_ptr<LogSource>> sources;
@@ -36,7 +37,7 @@ struct OrphansTest : testing::Test {
       sources.push_back(
           LogSource::open({.route = route, .target = t}, *log, retention, loop, disk, store, letters).value());
     commit::Committer committer(loop, disk, store);
-    for (int i = 0; i < add; ++i) log->append(Slice(std::string(50, 'x')), 1, from_unix_ms(1));
+    for (int i = 0; i < add; ++i) log->append(Slice(std::string(50, 'x')), events, from_unix_ms(1));
     committer.touch(*log);
     loop.run_posted();
     auto stream = sources[0]->open_streams()[0].stream;
@@ -74,6 +75,15 @@ TEST_F(OrphansTest, route_that_is_gone_tells_what_waits_in_it) {
 TEST_F(OrphansTest, route_that_is_gone_and_was_drained_is_none) {
   run("r", {"a"}, 10, 10);
   EXPECT_TRUE(find({}).empty());
+}
+
+TEST_F(OrphansTest, records_without_events_are_none) {
+  run("r", {"a"}, 10, 10);
+  run("r", {"a", "b"}, 2, 0, 0);
+  EXPECT_TRUE(find({}).empty());
+  EXPECT_TRUE(find({{"r", {"a"}}}).empty());
+  run("r", {"a"}, 5);
+  EXPECT_TRUE(find({{"r", {"a"}}}).empty()) << "the five were never for b";
 }
 
 TEST_F(OrphansTest, target_that_is_gone_is_told_until_it_is_back_and_not_of_what_came_later) {
