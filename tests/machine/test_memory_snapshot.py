@@ -1,4 +1,4 @@
-"""A machine resumes from a snapshot of its memory and its disk. An index stores its new events beside those that it has forgotten."""
+"""A machine resumes from a snapshot of its memory and disk. An index stores its new events beside the forgotten ones."""
 import shutil
 import subprocess
 

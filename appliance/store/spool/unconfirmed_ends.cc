@@ -44,7 +44,7 @@ void UnconfirmedEnds::add_entry(port::WriteBatch& batch) const {
 /// A full disk must not stop the delivery that frees it, so only the first attempt holds the records. A failed one is
 /// repeated: with the old entry, the next start would take the events that were sent since for a sign of a restore.
 void UnconfirmedEnds::write(bool holds_records) {
-  constexpr Duration kWriteAgainAfter = 1s;
+  static constexpr Duration kWriteAgainAfter = 1s;
   changes_ += holds_records ? 1 : 0;
   const auto stored = std::make_shared<bool>(false);
   port::WriteBatch batch;
