@@ -76,6 +76,12 @@ def add_dead_letters(probe, edge):
         probe.verb(config, f"{group} retry", "0123456789abcdef", case="unknown id")
 
 
+def has_closed_chunk(probe, node):
+    """Before that, `oldest_at` is null. Returns True for a release without the route."""
+    response, text = probe.send(node, "GET", "/api/v5/receiver/categories")
+    return response.status == 404 or response.status == 200 and any(row["oldest_at"] for row in json.loads(text)["data"])
+
+
 def add_running(probe, edge, far):
     config = edge.config_path
     for verb in ("status", "audit", "alarms list", "upstream list", "config show", "log level", "cluster status"):
@@ -97,6 +103,7 @@ def add_running(probe, edge, far):
         probe.request(edge, "GET", path)
         if "bind" in edge.tables["api"]:
             probe.request(edge, "GET", path, case="TCP", tcp=True)
+    wait_until(lambda: has_closed_chunk(probe, far), 60, far.log, step=0.2)
     for path in ("status", "receiver", "receiver/categories", "receiver/categories/clicks/chunks"):
         probe.request(far, "GET", path, case="receiver")
     if openapi := probe.request(edge, "GET", "/api-docs", fields=False):
