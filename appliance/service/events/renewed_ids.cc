@@ -27,13 +27,13 @@ bool is_open(const RenewedIds::Run& run) {
   return run.until == UINT64_MAX;
 }
 
-Result<std::vector<RenewedIds::Run>> stored_runs(port::KeyedStore& store) {
+/// Returns nullopt if the record is unreadable.
+Result<std::optional<std::vector<RenewedIds::Run>>> stored_runs(port::KeyedStore& store) {
   PH_ASSIGN(const auto stored, store.get(kRenewedIdsKey));
-  if (!stored) return {};
+  if (!stored) return std::vector<RenewedIds::Run>();
   if (const auto record = peer::unpack<RenewedRecord>(*stored); record && record->version == kRenewedIdsVersion)
     return record->runs;
-  stored::skipping("renewed_ids", kRenewedIdsKey);
-  return {};
+  return std::nullopt;
 }
 
 }  // namespace
@@ -42,7 +42,11 @@ RenewedIds::RenewedIds(const NodeId& self, port::Loop& loop, port::KeyedStore& s
     : self_(self), loop_(loop), store_(store), began_(static_cast<uint64_t>(to_unix_ms(loop.wall_now()))) {}
 
 Result<> RenewedIds::load() {
-  PH_ASSIGN(runs_, stored_runs(store_));
+  PH_ASSIGN(const auto runs, stored_runs(store_));
+  if (runs)
+    runs_ = *runs;
+  else
+    stored::skipping("renewed_ids", kRenewedIdsKey);
   if (std::ranges::none_of(runs_, is_open)) return {};
   for (Run& run : runs_)
     if (is_open(run)) run.until = began_;
@@ -51,8 +55,8 @@ Result<> RenewedIds::load() {
 }
 
 Result<bool> RenewedIds::renewed_by_last_run(port::KeyedStore& store) {
-  PH_ASSIGN(const std::vector<Run> runs, stored_runs(store));
-  return std::ranges::any_of(runs, is_open);
+  PH_ASSIGN(const auto runs, stored_runs(store));
+  return runs && std::ranges::any_of(*runs, is_open);
 }
 
 void RenewedIds::watch(HostClock host_clock, std::function<void()> sync) {
