@@ -34,6 +34,8 @@ struct Machine {
   uint64_t memory_bytes = 0;                       // of the machine or control group; 0: unknown
   /// Returns true if a time server or a hardware clock confirms the wall clock now.
   std::function<bool()> clock_trusted = [] { return true; };
+  /// Changes when the disk of the data directory may have lost its unsynced writes; empty: unknown.
+  std::string disk_run{};
   relay::HostClock host_clock{};  // null, unless this is a virtual machine with a hardware clock
 };
 

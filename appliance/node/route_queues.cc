@@ -142,7 +142,7 @@ Result<std::unique_ptr<spool::SegmentLog>> RouteQueues::open_log(const std::stri
                                                                  spool::SegmentLogOptions options) {
   options.name = name;
   options.opened_at = ports_.loop.wall_now();
-  options.boot = ports_.machine.boot_id.empty() ? 0 : fnv1a(ports_.machine.boot_id);
+  options.disk_run = ports_.machine.disk_run.empty() ? 0 : fnv1a(ports_.machine.disk_run);
   PH_ASSIGN(options.rolled_back, relay::RenewedIds::renewed_by_last_run(ports_.store));
   options.on_damaged = [&store = ports_.store, name](uint64_t first, uint64_t last) {
     return relay::PendingFarAcks::withhold(store, name, {first, last});

@@ -345,6 +345,7 @@ Result<> Node::open(Running& r) {
   const node::Machine machine{.boot_id = "boot-" + std::to_string(boot_),
                               .segment_bytes = options_.segment_bytes,
                               .clock_trusted = options_.clock_trusted,
+                              .disk_run = "boot-" + std::to_string(boot_),
                               .host_clock = options_.host_clock};
   node::BrokerPorts broker;
   broker.version = options_.version;

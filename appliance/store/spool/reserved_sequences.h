@@ -1,10 +1,10 @@
 // ReservedSequences: the sequences that targets may read before their records are synced. A power cut can remove such
 // a record after a receiver has got it, and the receiver would drop the next event with its sequence. So the end of
-// these sequences is durable first, and a start after a reboot skips to it with a filler: a gap record without events.
-// Owned by a segment log.
+// these sequences is durable first, and a start after a power cut skips to it with a filler: a gap record without
+// events. Owned by a segment log.
 //
-// Store entry s/<log name>/reserved: the end and the hash of the boot id, each as a u64 key. An orderly stop removes
-// it.
+// Store entry s/<log name>/reserved: the end and SegmentLogOptions::disk_run, each as a u64 key. An orderly stop
+// removes it.
 #pragma once
 
 #include <atomic>
@@ -35,7 +35,7 @@ class ReservedSequences {
 
  private:
   const std::string key_;
-  const uint64_t boot_;
+  const uint64_t disk_run_;
   std::atomic<bool> permitted_;
   std::atomic<uint64_t> end_ = 0;
 };
