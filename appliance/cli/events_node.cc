@@ -190,7 +190,10 @@ class NodeStore final : public EventStore {
       more.insert(more.end(), {{"batches", "1"}, {"batch_bytes", std::to_string(consumers::kBatchBytesMax)}});
     if (leases_) more.emplace_back("lease", what.lease);
     if (leases_ && what.lease_time > 0s) more.emplace_back("lease_time", fmt::format("{}ms", what.lease_time / 1ms));
-    if (waiting_) more.emplace_back("waited_ms", std::to_string((io::steady_now() - began_) / 1ms));
+    // The node counts this time back from the moment at which it handles the request. Without a margin, it would miss
+    // a confirmation in the first milliseconds of the wait, and these events would be processed twice.
+    constexpr Duration kRequestTakesMax = 5s;
+    if (waiting_) more.emplace_back("waited_ms", std::to_string((io::steady_now() - began_ + kRequestTakesMax) / 1ms));
     return events_target(o_, "", with_range(what.after, std::move(more)));
   }
 
