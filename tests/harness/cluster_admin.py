@@ -15,7 +15,7 @@ def ask(node, *words):
     return node.command(*words, "-c", str(node.config_path))
 
 
-def eventually(read, accept):
+def wait_value(read, accept):
     """Returns the first accepted value. On a busy machine, a peer can be a suspect at any moment."""
     seen = []
     wait_until(lambda: seen.append(read()) or accept(seen[-1]), 60, lambda: str(seen[-1]))
@@ -24,7 +24,7 @@ def eventually(read, accept):
 
 def wait_alarms(node, *codes):
     """Waits until the node has exactly these alarms of its cluster, and returns their texts."""
-    return eventually(lambda: {a["code"].removeprefix("cluster_"): a["text"] for a in node.status()["alarms"]
+    return wait_value(lambda: {a["code"].removeprefix("cluster_"): a["text"] for a in node.status()["alarms"]
                                if a["code"].startswith("cluster_")}, lambda found: set(found) == set(codes))
 
 
@@ -35,7 +35,7 @@ def apply(node, table, **keys):
 
 def whole(node, path, method="GET", body=None):
     """Repeats a request until all nodes have answered in time."""
-    return eventually(lambda: node.request(method, path, body), lambda got: got.status != 504 and not got.unreachable)
+    return wait_value(lambda: node.request(method, path, body), lambda got: got.status != 504 and not got.unreachable)
 
 
 def add_receivers(cluster):

@@ -1,5 +1,6 @@
 """Waits until a condition is true, instead of sleeping. Timeouts are for an idle machine, and grow with its load, so
 that a test does not fail because of other processes."""
+import functools
 import os
 import resource
 import time
@@ -37,6 +38,37 @@ def wait_until(condition, seconds=20, what=None, step=STEP, failure=AssertionErr
             raise failure(f"not within {patience(max(seconds, LEAST)):.0f} s: {text or condition}")
         # A condition that starts a program or reads large files must leave the CPU to the nodes.
         time.sleep(max(step, min(10 * (cpu_seconds() - spent), 5 * step)))
+
+
+def eventually(block=None, *, seconds=20, step=STEP):
+    """Runs a block of assertions until all of them pass in one run, and returns its result. At the timeout, the last failure
+    fails the test. A missing key or index counts as a failed assertion. As a decorator, it runs the block at once:
+
+        @eventually
+        def _():
+            assert edge.total("delivered") == 100
+            assert "gap" in alarms(far)["events_missing"]
+
+    A node reaches related facts one after the other, so a wait for one of them says nothing about the next. The block
+    must only read. Keep what must never happen out of it: a wrong state that passes by would go unnoticed."""
+    if block is None:
+        return functools.partial(eventually, seconds=seconds, step=step)
+    result = failure = None
+
+    def passes():
+        nonlocal result, failure
+        try:
+            result = block()
+        except (AssertionError, LookupError) as error:
+            failure = error
+            return False
+        return True
+
+    def last_failure(text):
+        failure.add_note(text)
+        return failure
+    wait_until(passes, seconds, "the assertions pass", step, last_failure)
+    return result
 
 
 def wait_for_step(condition, seconds=20, what=None, step=STEP):

@@ -5,7 +5,7 @@ import time
 
 from harness.api import Api, add_key, check
 from harness.cluster import LOSSLESS
-from harness.cluster_admin import PLAIN_API, ask, eventually, whole
+from harness.cluster_admin import PLAIN_API, ask, wait_value, whole
 from harness.devices import connect
 
 ADMINISTRATIVE_ACTION = 0x98
@@ -36,7 +36,7 @@ def test_lists_and_numbers_are_merged_and_clients_are_found_on_any_node(make_clu
     assert rows(nodes, "/clients?limit=3", "clientid", "node") == [(name, node.name) for name, node in homes.items()]
     assert rows(nodes, "/subscriptions?limit=7", "clientid", "topic") == [
         (name, one) for name, node in homes.items() for one in ("all", own[node.name])]
-    eventually(lambda: rows([a], "/topics?limit=1", "topic", "node"),
+    wait_value(lambda: rows([a], "/topics?limit=1", "topic", "node"),
                lambda got: got == [("all", "a"), ("all", "b"), ("all", "c"), ("t", "c"), ("t/x", "b"), ("t-x", "a")])
     page = whole(a, "/clients?limit=2&page=4&fields=node").document
     assert page["data"] == [{"node": "a"}, {"node": "b"}] and page["meta"]["count"] == 20
@@ -52,7 +52,7 @@ def test_lists_and_numbers_are_merged_and_clients_are_found_on_any_node(make_clu
     assert a.request("GET", "/status?node=d").document["code"] == "NODE_NOT_FOUND"
 
     viewer = Api(a.ports["api"], add_key(a, "monitor", "viewer"))
-    eventually(lambda: viewer.ask("GET", "/api/v5/status?node=c")[1], lambda got: got.get("node") == "c")
+    wait_value(lambda: viewer.ask("GET", "/api/v5/status?node=c")[1], lambda got: got.get("node") == "c")
     assert viewer.ask("DELETE", "/api/v5/clients/c%2601?node=b")[0] == 403
     assert Api(a.ports["api"]).ask("GET", "/api/v5/status?node=b")[0] == 401
     for paths in (viewer.get("/api-docs")["paths"], viewer.get("/api-docs/full")["paths"]):
@@ -60,13 +60,13 @@ def test_lists_and_numbers_are_merged_and_clients_are_found_on_any_node(make_clu
             content = paths["/api/v5" + path]["get"]["responses"]["2XX"]["content"]
             check(content["application/json"]["schema"], whole(a, path).document, path)
 
-    eventually(lambda: json.loads(ask(a, "clients", "show", "c&01", "--json").stdout),
+    wait_value(lambda: json.loads(ask(a, "clients", "show", "c&01", "--json").stdout),
                lambda got: got.get("node") == "b" and len(got["filters"]) == 2)
-    eventually(lambda: ask(a, "clients", "kick", "c&01"), lambda done: "partial" not in done.stderr)
+    wait_value(lambda: ask(a, "clients", "kick", "c&01"), lambda done: "partial" not in done.stderr)
     clients["c&01"].closed(ADMINISTRATIVE_ACTION)
     assert whole(c, "/clients/c%2601").document["connected"] is False
     whole(a, "/clients/c%2601", "DELETE")
-    eventually(lambda: whole(c, "/clients/c%2601").status, lambda status: status == 404)
+    wait_value(lambda: whole(c, "/clients/c%2601").status, lambda status: status == 404)
     removal = a.request("POST", "/clients/remove", {"clientids": ["c&00", "c&02", "c&04"]})
     assert removal.document == {"removed": 3} or removal.unreachable
 
@@ -78,15 +78,15 @@ def test_the_response_is_partial_while_a_node_is_slow_or_away(make_cluster, full
     for fault in (c.freeze, c.kill):
         fault()
         began = time.monotonic()
-        page = eventually(lambda: a.request("GET", "/clients"), lambda got: got.unreachable == "c").document
+        page = wait_value(lambda: a.request("GET", "/clients"), lambda got: got.unreachable == "c").document
         print(f"{fault.__name__}: {time.monotonic() - began:.2f} s")
         assert time.monotonic() - began < 2 or not full
         assert [row["clientid"] for row in page["data"]] == ["a", "b"] and page["meta"]["unreachable"] == ["c"]
     assert a.request("GET", "/status?node=c").document["code"] == "NODE_UNREACHABLE"
     missing = a.request("DELETE", "/clients/c")
     assert missing.status == 404 and "c" in missing.unreachable
-    eventually(lambda: ask(a, "alarms", "list"), lambda done: "no answer from c" in done.stderr and "node b: " in done.stdout)
-    eventually(lambda: json.loads(ask(a, "status", "--node", "b", "--json").stdout), lambda got: got.get("node") == "b")
+    wait_value(lambda: ask(a, "alarms", "list"), lambda done: "no answer from c" in done.stderr and "node b: " in done.stdout)
+    wait_value(lambda: json.loads(ask(a, "status", "--node", "b", "--json").stdout), lambda got: got.get("node") == "b")
 
 
 def test_a_long_list_is_read_by_cursor(make_cluster, full):

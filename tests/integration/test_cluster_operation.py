@@ -10,13 +10,13 @@ import subprocess
 from harness import mqtt
 from harness.api import Api, add_key, check
 from harness.clocks import needs_faketime
-from harness.cluster_admin import HEALTH, PLAIN_API, apply, ask, eventually, wait_alarms
+from harness.cluster_admin import HEALTH, PLAIN_API, apply, ask, wait_value, wait_alarms
 from harness.faketime import shifted_clock
 from harness.waiting import patience
 
 
 def wait_cause(node, other, pattern):
-    eventually(lambda: node.peer(other), lambda row: re.search(pattern, row["cause"]))
+    wait_value(lambda: node.peer(other), lambda row: re.search(pattern, row["cause"]))
 
 
 def test_each_view_shows_an_absent_node_until_it_is_back(make_cluster):
@@ -24,7 +24,7 @@ def test_each_view_shows_an_absent_node_until_it_is_back(make_cluster):
     api = Api(a.ports["api"], add_key(a, "ops", "viewer"))
     c.kill()
     for words in (["cluster", "status"], ["status", "--verbose"]):
-        eventually(lambda words=words: ask(a, *words).stdout, lambda text: "cluster plant: 2 of 3 nodes up" in text and re.search(
+        wait_value(lambda words=words: ask(a, *words).stdout, lambda text: "cluster plant: 2 of 3 nodes up" in text and re.search(
             r"c is down for \d+ s: connection refused; other nodes do not reach it either", text))
     assert "\ncluster: 2 of 3 nodes up\n" in ask(a, "status").stdout
     view = json.loads(ask(a, "cluster", "status", "--json").stdout)
@@ -32,9 +32,9 @@ def test_each_view_shows_an_absent_node_until_it_is_back(make_cluster):
     assert [view["peers"][1][key] for key in ("name", "state", "in_sync")] == ["c", "down", False]
     assert "c (down)" in wait_alarms(a, "peer_down", "partition")["partition"]
 
-    eventually(lambda: api.get("/api/v5/cluster"),
+    wait_value(lambda: api.get("/api/v5/cluster"),
                lambda got: got == {"name": "plant", "nodes": ["a", "b"], "stopped_nodes": ["c"], "self": "a"})
-    eventually(lambda: {row["node"]: row["node_status"] for row in api.get("/api/v5/nodes")},
+    wait_value(lambda: {row["node"]: row["node_status"] for row in api.get("/api/v5/nodes")},
                lambda got: got == {"a": "running", "b": "running", "c": "stopped"})
     assert api.get("/api/v5/nodes/c")["cause"]
     assert api.ask("GET", "/api/v5/nodes/d")[0] == 404
@@ -45,14 +45,14 @@ def test_each_view_shows_an_absent_node_until_it_is_back(make_cluster):
 
     samples = ('nodes{state="up"} 2', 'nodes{state="down"} 1', 'peer_up{peer="b"} 1', 'peer_up{peer="c"} 0',
                'peer_in_sync{peer="c"} 0', 'peer_spool_bytes{peer="c"} 0')
-    text = eventually(lambda: api.get("/metrics"), lambda got: all(f"posthouse_cluster_{one}\n" in got for one in samples))
+    text = wait_value(lambda: api.get("/metrics"), lambda got: all(f"posthouse_cluster_{one}\n" in got for one in samples))
     assert 'plane="cluster"' in text
     subprocess.run(["promtool", "check", "metrics"], input=text, text=True, check=True, timeout=patience(30))
 
     cluster.start()
     wait_alarms(a)
     with contextlib.closing(mqtt.Client(b.mqtt_port, "meter")):
-        eventually(lambda: api.get("/api/v5/nodes/b"), lambda row: row.get("live_connections") == 1)
+        wait_value(lambda: api.get("/api/v5/nodes/b"), lambda row: row.get("live_connections") == 1)
 
 
 def test_a_single_node_has_no_cluster(net):
@@ -83,7 +83,7 @@ def test_a_node_is_unavailable_while_it_waits_for_a_peer(make_cluster):
     for node in cluster:
         node.kill()
     a.start()  # with the stored routes
-    eventually(lambda: [Api(a.ports["api"]).ask("GET", path)[0] for path in HEALTH], lambda got: got == [200] * 3)
+    wait_value(lambda: [Api(a.ports["api"]).ask("GET", path)[0] for path in HEALTH], lambda got: got == [200] * 3)
 
 
 def test_a_full_spool_is_an_alarm_until_a_reload_raises_the_limit(make_cluster):
@@ -100,7 +100,7 @@ def test_a_full_spool_is_an_alarm_until_a_reload_raises_the_limit(make_cluster):
         apply(a, "cluster", spool_max="1MiB")
         wait_alarms(a, "peer_down", "partition", "messages_dropped")
         publisher.publish("t", bytes(100_000), 1)
-    eventually(lambda: a.peer(b), lambda row: row["spool_bytes"] > 150_000)
+    wait_value(lambda: a.peer(b), lambda row: row["spool_bytes"] > 150_000)
 
 
 @needs_faketime

@@ -7,7 +7,7 @@ import pytest
 from harness.api import Api
 from harness.client import TransportClient
 from harness.cluster import LOSSLESS
-from harness.cluster_admin import HEALTH, PLAIN_API, apply, ask, eventually, wait_alarms, whole
+from harness.cluster_admin import HEALTH, PLAIN_API, apply, ask, wait_value, wait_alarms, whole
 from harness.devices import USE_ANOTHER_SERVER, Client, connect, wire
 from harness.waiting import wait_until
 
@@ -27,16 +27,16 @@ def wait_state(node, state):
 
 
 def wait_load(node, connections, sessions):
-    eventually(node.view, lambda view: (view["connections"], view["sessions"]) == (connections, sessions))
+    wait_value(node.view, lambda view: (view["connections"], view["sessions"]) == (connections, sessions))
 
 
 def start(node, path, **options):
     """Repeats the start while other nodes are too slow."""
-    eventually(lambda: node.request("POST", f"/load_rebalance/{node.name}/{path}", options), lambda got: got.status == 200)
+    wait_value(lambda: node.request("POST", f"/load_rebalance/{node.name}/{path}", options), lambda got: got.status == 200)
 
 
 def expiry_of(node, name):
-    row = eventually(lambda: whole(node, f"/clients/{name}").document, lambda got: got.get("disconnected_at"))
+    row = wait_value(lambda: whole(node, f"/clients/{name}").document, lambda got: got.get("disconnected_at"))
     return datetime.datetime.fromisoformat(row["disconnected_at"]).timestamp() + row["expiry_interval"]
 
 
@@ -92,7 +92,7 @@ def test_an_evacuation_moves_all_clients_and_sessions_and_outlasts_a_restart(mak
     wait_state(a, "prohibiting")
     check_closed(a, "b:1883")
     assert [row["node"] for row in whole(b, "/load_rebalance/global_status").document["evacuations"]] == ["a"]
-    eventually(lambda: whole(b, "/clients?node=c").document["meta"]["count"], lambda got: got == offline + each + 1)
+    wait_value(lambda: whole(b, "/clients?node=c").document["meta"]["count"], lambda got: got == offline + each + 1)
     assert abs(expiry_of(b, "offline-0") - expiry) <= 2
     for name in ("publisher", "mover"):
         mover.wait(lambda: len(mover.numbers(f"live/{name}")) >= count)
@@ -107,8 +107,8 @@ def test_an_evacuation_moves_all_clients_and_sessions_and_outlasts_a_restart(mak
     check_closed(a.start(60), "b:1883")
     wait_state(a, "prohibiting")
     assert "node_evacuating" in [alarm["code"] for alarm in a.status()["alarms"]]
-    eventually(lambda: ask(b, "rebalance", "status").stdout, lambda text: "prohibiting" in text)
-    eventually(lambda: ask(b, "rebalance", "stop", "--node", "a"), lambda _: status(a)["status"] == "disabled")
+    wait_value(lambda: ask(b, "rebalance", "status").stdout, lambda text: "prohibiting" in text)
+    wait_value(lambda: ask(b, "rebalance", "stop", "--node", "a"), lambda _: status(a)["status"] == "disabled")
     connect(a, "back")
     a.restart()
     connect(a, "back")
@@ -120,17 +120,17 @@ def test_a_rebalance_spreads_connections_and_sessions(make_cluster):
         connect(b, f"offline-{n}").disconnect()
     clients = [connect(b, f"online-{n}", durable=False) for n in range(12)]
     wait_load(b, 12, 24)
-    eventually(lambda: ask(a, "rebalance", "start"), lambda done: "balanced within the thresholds" in done.stderr)
+    wait_value(lambda: ask(a, "rebalance", "start"), lambda done: "balanced within the thresholds" in done.stderr)
     for options in ({"conn_evict_rate": 0}, {"wait_takeover": "soon"}, {"rel_conn_threshold": 1}, {"nodes": "a"}, {"migrate_to": []}):
         refusal = a.request("POST", "/load_rebalance/a/start", options)
         assert refusal.status == 400 and refusal.document["message"].startswith(*options)
     flags = [f"--{name.replace('_', '-')}={value}" for name, value in {**STRICT, "wait_health_check": 0, "wait_takeover": 0}.items()]
-    eventually(lambda: ask(a, "rebalance", "start", "--nodes", "a b c", *flags), lambda done: done.returncode == 0)
+    wait_value(lambda: ask(a, "rebalance", "start", "--nodes", "a b c", *flags), lambda done: done.returncode == 0)
     wait_state(a, None)
     assert status(a)["last_result"] == "rebalance completed"
     for node, load in ((a, (0, 4)), (b, (4, 8)), (c, (0, 4))):
         wait_load(node, *load)
-    eventually(lambda: health(b), lambda got: got == {200})
+    wait_value(lambda: health(b), lambda got: got == {200})
     clients.append(connect(b, "back"))
 
 
@@ -140,7 +140,7 @@ def test_a_rebalance_ends_on_all_nodes_if_one_fails(make_cluster, full, failed):
     clients = [connect(b, f"online-{n}", durable=False) for n in range(6)]
     wait_load(b, 6, 6)
     start(a, "start", nodes=["a", "b", "c"], wait_health_check="1h", **STRICT)
-    eventually(lambda: status(b), lambda got: got.get("state") == "wait_health_check" or "last_result" in status(a))
+    wait_value(lambda: status(b), lambda got: got.get("state") == "wait_health_check" or "last_result" in status(a))
     assert [health(node) for node in cluster] == [{200}, {503}, {200}]
     assert "takes part" in b.request("POST", "/load_rebalance/b/evacuation/start").document.get("message", "")
     clients.append(connect(b, "still accepted"))
@@ -160,10 +160,10 @@ def test_a_rebalance_ends_on_all_nodes_if_one_fails(make_cluster, full, failed):
 def test_an_imbalance_is_an_alarm_and_can_start_a_rebalance(make_cluster):
     a, b, c = make_cluster(cluster={"imbalance_after": "1s", "imbalance_connections_min": 10}).start()
     clients = [connect(b, f"online-{n}", durable=False) for n in range(12)]
-    eventually(lambda: wait_alarms(b, "imbalanced")["imbalanced"], lambda text: "has 12 connections" in text)
+    wait_value(lambda: wait_alarms(b, "imbalanced")["imbalanced"], lambda text: "has 12 connections" in text)
     assert "has 12 connections, and the mean is 4" in wait_alarms(b, "imbalanced")["imbalanced"]
     assert all(client.ping() == [] for client in clients) and status(b)["status"] == "disabled"
     apply(b, "cluster", rebalance="auto")
-    eventually(lambda: status(b).get("last_result"), lambda result: result == "rebalance completed")
+    wait_value(lambda: status(b).get("last_result"), lambda result: result == "rebalance completed")
     wait_load(b, 4, 4)
     wait_alarms(b)
