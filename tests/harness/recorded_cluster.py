@@ -195,7 +195,7 @@ def check_cores(net, program, folder):
 def record_channel(a, b, channel, listener, folder):
     """Forwards one connection from a to b until it ends, and writes the bytes of a."""
     with listener, tls_as(b, listener.accept()[0], server=True) as near, dial_as(a, b, channel) as far:
-        with open(folder / f"cluster-{channel}.bin", "wb") as file, contextlib.suppress(OSError):
+        with open(folder / f"{channel}.bin", "wb") as file, contextlib.suppress(OSError):
             while data := (source := select.select([near, far], [], [], 60)[0][0]).recv(65536):
                 (far if source is near else near).sendall(data)
                 if source is near:
@@ -235,7 +235,7 @@ def replayed_frames(a, b, folder):
     rest = {}
     with contextlib.ExitStack() as connections:
         for channel in CHANNELS:
-            (hello, *frames), _ = split_frames((folder / f"cluster-{channel}.bin").read_bytes())
+            (hello, *frames), _ = split_frames((folder / f"{channel}.bin").read_bytes())
             connection = connections.enter_context(dial_as(a, b, channel))
             connection.sendall(hello)
             assert connection.recv(1), "no answer to HELLO"

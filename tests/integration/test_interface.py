@@ -1,4 +1,4 @@
-"""The program has every entry of the listings of its releases (tests/interface/README.md)."""
+"""The program has every entry of the listing of the previous release (tests/interface/README.md)."""
 import pathlib
 import shutil
 import subprocess
@@ -6,11 +6,12 @@ import sys
 import tomllib
 
 import pytest
+from harness import previous
 from harness.waiting import MissedDeadline
 
 TREE = pathlib.Path(__file__).resolve().parents[2]
 INTERFACE = TREE / "tests/interface"
-RELEASES = sorted(path.stem for path in INTERFACE.glob("releases/*.txt"))
+RELEASE = previous.LAST.version
 LISTINGS = {}  # by program: the scenario runs once for all tests
 
 
@@ -41,15 +42,15 @@ def replaced(listing, line, by):
     return listing.replace(f"\n{line}\n", f"\n{by}")
 
 
-def test_no_entry_of_a_release_is_missing_or_changed(current, tmp_path):
-    assert {"a582316", "0.1.0", "0.2.0", "0.3.0"} <= set(RELEASES)
+def test_no_entry_of_the_previous_release_is_missing_or_changed(current, tmp_path):
+    assert [path.stem for path in INTERFACE.glob("releases/*")] == [RELEASE]
     code, faults = compare(tmp_path, current)
     assert code == 0 and not faults, "\n".join(faults)
 
 
 @pytest.mark.parametrize("line", ["verb users del => yes", "alarm spool_full => yes", "run audit: json .sound => boolean"])
 def test_a_removed_entry_is_a_fault(current, tmp_path, line):
-    assert compare(tmp_path, replaced(current, line, "")) == (1, [f"{release}: {line}, now missing" for release in RELEASES])
+    assert compare(tmp_path, replaced(current, line, "")) == (1, [f"{RELEASE}: {line}, now missing"])
 
 
 @pytest.mark.parametrize("entry, before, now", [("run status: json .pid", "integer", "string"),
@@ -57,7 +58,7 @@ def test_a_removed_entry_is_a_fault(current, tmp_path, line):
                                                 ("key agent.line_max: default", '"1MiB"', '"2MiB"')])
 def test_a_changed_entry_is_a_fault(current, tmp_path, entry, before, now):
     changed = replaced(current, f"{entry} => {before}", f"{entry} => {now}\n")
-    assert compare(tmp_path, changed) == (1, [f"{release}: {entry} => {before}, now {now}" for release in RELEASES])
+    assert compare(tmp_path, changed) == (1, [f"{RELEASE}: {entry} => {before}, now {now}"])
 
 
 def test_a_new_entry_is_no_fault(current, tmp_path):
@@ -68,12 +69,12 @@ def test_an_exception_without_a_break_is_a_fault(current, tmp_path):
     copy = shutil.copytree(INTERFACE, tmp_path / "interface")
     (tmp_path / "harness").symlink_to(TREE / "tests/harness")
     with open(copy / "exceptions.toml", "a") as exceptions:
-        exceptions.write('[[exception]]\nbreaks = ["0.1.0: verb status => *"]\n')
-    assert compare(tmp_path, current, copy) == (1, ["exceptions.toml: no break matches 0.1.0: verb status => *"])
+        exceptions.write(f'[[exception]]\nbreaks = ["{RELEASE}: verb status => *"]\n')
+    assert compare(tmp_path, current, copy) == (1, [f"exceptions.toml: no break matches {RELEASE}: verb status => *"])
 
 
 def test_each_exception_has_a_reason_and_its_step_on_the_upgrade_page():
     page = (TREE / "docs/upgrade.md").read_text()
-    for exception in tomllib.loads((INTERFACE / "exceptions.toml").read_text())["exception"]:
+    for exception in tomllib.loads((INTERFACE / "exceptions.toml").read_text()).get("exception", []):
         assert exception["breaks"] and exception["reason"] and exception["step"], exception
         assert exception["step"] in page

@@ -58,7 +58,7 @@ def test_the_fleet_of_a_release_completes_its_rollout(program, tmp_path, release
 def test_a_copied_spool_of_a_release_is_delivered_once(net, program, release, disk_lost):
     far = net.receiver()
     with recorded_cluster.copying_peers(net, program, far.link) as cluster:
-        previous.unpack(release.recordings / "copies.tar.xz", net.folder)
+        previous.unpack(release.recordings / "cluster/copies.tar.xz", net.folder)
         recorded_cluster.check_copy(cluster, far, disk_lost)
 
 

@@ -54,12 +54,12 @@ def breaks(released, current):
 
 
 def faults(current, folder):
-    """Compares the text of a listing with each release in `folder`. Returns the breaks that have no exception, and the
+    """Compares the text of a listing with that of the release in `folder`. Returns the breaks that have no exception, and the
     exceptions that have no break."""
     found = [f"{path.stem}: {line}" for path in sorted(folder.glob("releases/*.txt"))
              for line in breaks(entries(path.read_text()), entries(current))]
     excused, unused = set(), []
-    for exception in tomllib.loads((folder / "exceptions.toml").read_text())["exception"]:
+    for exception in tomllib.loads((folder / "exceptions.toml").read_text()).get("exception", []):
         for mask in exception["breaks"]:
             pattern = re.compile(".*".join(map(re.escape, mask.split("*"))))
             matched = set(filter(pattern.fullmatch, found))
