@@ -100,7 +100,7 @@ class Chaos:
     def kill(self, node):
         self.kills.append((node.name, time.monotonic()))
         self.frozen.discard(node)
-        node.kill()
+        node.kill(mid_flight=True)
 
     def publish_durable(self):
         for device, qos in itertools.product(self.publishers, (1, 2)):
@@ -137,7 +137,7 @@ class Chaos:
             node.thaw()
         elif kind == "freeze":
             self.frozen.add(node)
-            node.freeze()
+            node.freeze(mid_flight=True)
         elif kind == "isolate":
             self.cluster.split([node], [one for one in self.cluster if one is not node])
         elif kind == "heal":

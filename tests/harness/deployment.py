@@ -24,7 +24,7 @@ class Machine:
     def take_down(self, orderly):
         self.running_since = math.inf
         if self.node.process:
-            self.node.stop() if orderly else self.node.kill()
+            self.node.stop() if orderly else self.node.kill(mid_flight=True)
 
     def has_run(self, seconds, since):
         return time.monotonic() - max(since, self.running_since) > patience(seconds)

@@ -99,7 +99,7 @@ class Operator:
     def take_snapshot(self):
         self.deployment.note(f"snapshot of {self.victim.name}")
         node = self.victim.node
-        node.freeze()
+        node.freeze(mid_flight=True)
         os.waitid(os.P_PID, node.pid, os.WSTOPPED)
         replace_folders(OWN + SOURCES, self.snapshot, node.folder)
         node.thaw()

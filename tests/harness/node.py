@@ -18,6 +18,7 @@ from harness.waiting import patience, wait_for_step, wait_until
 READY = "posthouse_ready"
 MIB = 1024 * 1024
 STOP_SECONDS = 10
+REST_SECONDS = 5
 Answer = collections.namedtuple("Answer", "status document unreachable")
 
 
@@ -134,6 +135,7 @@ class Node:
                 pathlib.Path(self.tables[kind]["dir"]).mkdir(parents=True, exist_ok=True)
         self.data.mkdir(exist_ok=True)
         self.process = None
+        self.frozen = False
         self.starts = 0
         self.peak_rss = 0
         self.log_from = 0
@@ -180,6 +182,7 @@ class Node:
                                             stdout=log, stderr=log, user=self.user, group=self.user,
                                             env={**os.environ, **environment},
                                             extra_groups=[] if self.user is not None else None)
+        self.frozen = False
         self.starts += 1
         return self
 
@@ -208,18 +211,45 @@ class Node:
         code, self.process = self.process.returncode, None
         assert code == 0, f"{self.name} ended with {code}:\n" + self.log()[-3000:]
 
-    def kill(self):
+    def rest(self):
+        """Brings the node to rest: it completes the work that waits for a timer, such as a shared sync and its
+        acknowledgements (docs/flush.md). Events stay in their queues, so its peers may be down.
+
+        Returns False if the node cannot come to rest: it is frozen or not ready, its disk hangs or is full, or it is a release
+        without this request. A test may still kill such a node, so that is no failure, but the test's output has the cause."""
+        if self.frozen:
+            return False
+        body = {"upkeep_only": True, "timeout_seconds": math.ceil(patience(REST_SECONDS))}
+        try:
+            answer = self.request("POST", "/flush", body, REST_SECONDS)
+            if answer.status == 200 and answer.document and answer.document["ok"]:
+                return True
+        except (OSError, http.client.HTTPException) as error:
+            answer = error
+        print(f"{self.name} is not at rest: {answer!r}")
+        return False
+
+    def kill(self, *, mid_flight=False):
+        """Kills the node when it is at rest. A test of a crash passes mid_flight=True: the barrier would write what the test
+        expects to be on disk already, and would move the crash to a harmless moment."""
+        if not mid_flight:
+            self.rest()
         assert self.process.poll() is None, f"{self.name} died by itself ({self.process.returncode}):\n{self.log()[-3000:]}"
         self.note_rss()
         self.process.kill()
         self.process.wait()
         self.process = None
 
-    def freeze(self):
+    def freeze(self, *, mid_flight=False):
+        """Stops the process until thaw(). `mid_flight`: see kill()."""
+        if not mid_flight:
+            self.rest()
         self.process.send_signal(signal.SIGSTOP)
+        self.frozen = True
 
     def thaw(self):
         self.process.send_signal(signal.SIGCONT)
+        self.frozen = False
 
     def restart(self):
         self.stop()

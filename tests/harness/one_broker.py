@@ -180,7 +180,7 @@ class Comparison:
 
     def freeze(self, site):
         self.burst()
-        self.nodes[site].freeze()
+        self.nodes[site].freeze(mid_flight=True)
         self.burst()
         self.wait_published(self.elsewhere(site, self.publishers))
         self.nodes[site].thaw()

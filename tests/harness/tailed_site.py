@@ -50,7 +50,7 @@ class Site:
             copies = sorted((self.node.data / "tail-copies").iterdir(), key=lambda path: path.stat().st_mtime)
             return {path.name[:16] for path in copies[-500:]} <= stored  # the journal has only the latest commits
         wait_until(committed)
-        self.node.kill()
+        self.node.kill(mid_flight=True)
 
     def check_arrived(self):
         if not self.far.running():

@@ -134,7 +134,7 @@ def test_users_come_and_go_at_once_and_survive_kill_9(gateway, subscribe):
     assert refused(pub(node, user="eva:one"))
     assert "added eva" in cli(node, "users", "add", "eva", "--stdin", stdin="one\n")
     assert pub(node, user="eva:one")[0] == 0
-    node.kill()
+    node.kill(mid_flight=True)
     node.start()
     assert pub(node, user="eva:one")[0] == 0
     assert "ALREADY_EXISTS" in cli(node, "users", "add", "eva", "-p", "x", code=1)
@@ -162,7 +162,7 @@ def test_generated_secrets_log_in_and_chosen_passwords_keep_their_slow_hash(gate
     cli(node, "users", "add", "eva", "-p", secret, "--superuser")
     listed = json.loads(cli(node, "users", "list", "--json"))["data"]
     assert {row["username"]: row["iterations"] for row in listed} == {"meter-1": 1, "zähler 2": 1, "eva": 100_000}
-    node.kill()
+    node.kill(mid_flight=True)
     assert not any(secret.encode() in path.read_bytes() for path in node.data.rglob("*") if path.is_file())
     node.start()
     assert "meter-1 exists" in cli(node, "users", "generate", "meter-0", "meter-1", code=1)
@@ -207,7 +207,7 @@ def test_many_users_are_imported(gateway, tmp_path):
     file.write_text("".join(f"user-{n}:{line}" for n in range(5000)))
     node = gateway(listener={"allow_anonymous": False})
     assert "imported 5000" in cli(node, "users", "import", str(file))
-    node.kill()
+    node.kill(mid_flight=True)
     node.start()
     assert pub(node, user="user-4999:secret")[0] == 0
     assert json.loads(cli(node, "users", "list", "--json"))["meta"]["count"] == 5000
@@ -232,7 +232,7 @@ def test_rules_hold_at_once_and_take_away_subscriptions(gateway, subscribe):
     assert pub(node, "plant/1", message="after")[0] == 0
     wait_until(lambda: mqtt(node, "subscriptions") == 0, SECONDS, node.status)
     assert not sub.has("plant/1 after")
-    node.kill()
+    node.kill(mid_flight=True)
     node.start()
     rows = json.loads(cli(node, "acl", "list", "--json"))["data"]
     assert [row.get("id", row["origin"]) for row in rows] == [first, int(second), "default", "default"]
@@ -288,7 +288,7 @@ def test_bans_put_clients_out_and_end(gateway, subscribe):
     assert pub(node, "a", None, "5", 1, "m", "-i", "other")[0] == 0
     row = json.loads(cli(node, "ban", "list", "--json"))["data"][0]
     assert (row["as"], row["who"], row["by"], row["reason"], row["until"]) == ("clientid_mask", "meter-*", "cli", "noisy", "infinity")
-    node.kill()
+    node.kill(mid_flight=True)
     node.start()
     assert pub(node, "a", None, "5", 1, "m", "-i", "meter-2")[0] != 0
     cli(node, "ban", "del", "clientid_mask", "meter-*")
@@ -571,11 +571,11 @@ def test_sessions_are_removed_by_an_operator(gateway):
     cli(node, "clients", "remove", "a", code=1)
     cli(node, "clients", "remove", code=2)
     assert "removed 1 session" in cli(node, "clients", "remove", "--user", "eva")
-    node.kill()
+    node.kill(mid_flight=True)
     node.start()
     wait_until(lambda: mqtt(node, "sessions") == 1, SECONDS, node.status)  # the start completes an interrupted removal
     # A stopped node's sessions are listed and removed on its disk.
-    node.kill()
+    node.kill(mid_flight=True)
     config = ["-c", str(node.folder / "posthouse.toml")]
     stopped = lambda *verb: subprocess.run([str(node.program), "clients", *verb, *config], capture_output=True, text=True, timeout=patience(60))
     assert "127.0.0.1" in stopped("list").stdout

@@ -126,7 +126,7 @@ def test_a_start_on_a_full_disk_frees_no_space_for_the_program_that_fills_it(sit
     for number in range(20_000):  # as on a busy machine, the other program runs between any two steps of the start
         if READY in site.node.log():
             break
-        site.node.freeze()
+        site.node.freeze(mid_flight=True)
         if free_bytes(site.node.data) > 0:
             fill(site.node.data / f"more-{number}")
         site.node.thaw()

@@ -74,7 +74,7 @@ def test_a_tailed_file_is_followed_through_rotations(net, copytruncate, down):
     assert {path.name for path in edge.source_dir.iterdir()} == {"app.log", "app.log.1", "app.log.2", "app.log.3"}
     status = edge.status()["agent"]
     assert status["rotated"] == status["deleted"] == 0
-    edge.kill()
+    edge.kill(mid_flight=True)
     edge.start()
     writers.append(log, numbered(count, 10))
     expect(far, count + 10, ordered=not copytruncate)

@@ -120,7 +120,7 @@ def killed_again_and_again(edge, random):
     def kill():
         try:
             while not over.wait(random.uniform(0.2, patience(1.5))):  # some lives must be long enough to deliver lines
-                edge.kill()
+                edge.kill(mid_flight=True)
                 over.wait(random.choice([0, 0.3]))
                 edge.start()
         except BaseException as error:  # reported to the test
@@ -169,7 +169,7 @@ def rotate_all(edge, logs, received, end, turns, rng):
         rng.shuffle(logs)
         away = end in ("stop", "kill", "freeze") and turn % 4 == 3
         if away and end == "freeze":
-            edge.freeze()
+            edge.freeze(mid_flight=True)
         elif away:
             getattr(edge, end)()
         for log in logs:
@@ -221,7 +221,7 @@ def test_what_was_delivered_is_not_dropped_when_its_file_is_written_anew(net, lo
     net.start()
     for turn in range(3):
         net.wait_drained(flush=False)
-        edge.freeze()
+        edge.freeze(mid_flight=True)
         os.truncate(log, 0)
         writers.append_lines(log, "bcd"[turn], 0, 100 + (50 if longer else -50) * (turn + 1) // (1 if longer else 2))
         edge.thaw()
@@ -240,7 +240,7 @@ def test_what_arrived_before_the_agent_ended_is_not_dropped_with_its_file(net, e
     for turn in range(5):
         writers.append_lines(log, "abcde"[turn], 0, 100)
         wait_until(lambda: len(readers.lines_so_far(far.events_dir, "app")) == writers.appended[log], 30)
-        far.freeze()
+        far.freeze(mid_flight=True)
         getattr(edge, end)()
         os.truncate(log, 0)
         far.thaw()

@@ -49,7 +49,7 @@ def test_only_the_first_start_skips_to_the_end(tail, logs, rotation):
     node, far = tail(start_at="end")
     append(logs / "new.log", "new file\n")
     check(node, far, "new file")
-    node.kill()
+    node.kill(mid_flight=True)
     append(logs / "a.log", "before\n")
     if rotation == "gzip":
         (logs / "a.log.1.gz").write_bytes(gzip.compress((logs / "a.log").read_bytes()))

@@ -141,13 +141,13 @@ def test_a_silent_origin_has_the_time_of_its_last_comparison(net):
 
     def overtake():
         deliver(edge, 1)
-        edge.freeze()
+        edge.freeze(mid_flight=True)
         rows = audit([dc])["data"]
         if rows and rows[0]["compared_at"] and "after the last tally" in rows[0]["reason"]:
             return rows[0]
         edge.thaw()
     row = wait_until(overtake, 60, step=0.3)
-    edge.kill()
+    edge.kill(mid_flight=True)
     assert row["taken"] == row["arrived"] and row["compared_at"] in row["reason"]
 
 

@@ -86,7 +86,7 @@ def test_batches_continue_after_a_reload_a_restart_and_a_crash(net, server):
         reload(edge, edge.tables)
 
     def crash():
-        edge.kill()
+        edge.kill(mid_flight=True)
         edge.start()
 
     for disturb in (None, None, change_settings, edge.restart):
@@ -133,7 +133,7 @@ def test_each_output_continues_after_an_outage_over_a_restart(net, server):
     edge.restart()
     logs.write()
     time.sleep(IDLE_TARGET)
-    edge.freeze()  # the subscriber of Mosquitto must connect before the node
+    edge.freeze(mid_flight=True)  # the subscriber of Mosquitto must connect before the node
     server.start()
     edge.thaw()
     logs.wait_arrived(server)

@@ -87,7 +87,7 @@ def test_the_edge_shows_each_cause_for_which_nothing_arrives(open_net, small_dis
     net.start()
     wait_until(lambda: edge.status()["upstreams"][list(upstreams).index("strict")]["receivers"][0]["owned_batches"], 20,
                edge.status)
-    owner.kill()
+    owner.kill(mid_flight=True)
     # The first batch can contain all lines; only further ones wait for the quota.
     wait_until(lambda: edge.route("quota")["delivered"], 20, lambda: edge.route("quota"))
     writers.append_lines(edge.source_dir / "quota/1.log", "quota", 1000, 1000)

@@ -49,7 +49,7 @@ def test_a_long_queue_arrives_once_after_a_second_move_and_a_crash(make_cluster,
         mover.wait(lambda: mover.connections[-1].node == "c")
         device(b, "publisher", durable=False).publish("queue", range(QUEUED, QUEUED + 10), 2).wait_idle()
         assert len(mover.received) < QUEUED
-        a.kill()
+        a.kill(mid_flight=True)
     cluster.start()
     mover.wait(lambda: len(mover.received) >= QUEUED + 10)
     cluster.wait_drained()

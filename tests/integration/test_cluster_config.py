@@ -86,7 +86,7 @@ def test_a_node_without_a_quorum_uses_its_own_timer_and_its_stored_copy(make_clu
     c.wait_log("(?s)cluster_shard_replaced.*cluster_node_ready", 60)
     cluster.wait_replicas()
     for node in cluster:
-        node.kill()
+        node.kill(mid_flight=True)
     c.start(60)
     with pytest.raises(ConnectionRefusedError):
         try_connect(c, "early", durable=False)

@@ -227,9 +227,9 @@ def test_recover_lists_and_records_the_sessions_without_a_copy_on_the_survivor(m
     cluster.wait_agreed(routes=3).wait_replicas()
     lost = {node.name: int("b" not in node.view()["replicas"]) for node in (a, c)}
     for node in cluster:
-        node.freeze()
+        node.freeze(mid_flight=True)
     for node in cluster:
-        node.kill()
+        node.kill(mid_flight=True)
     record = (b.data / "cluster/membership").read_bytes()
     assert on_terminal(b, "", "cluster", "recover").returncode == 2
     assert (b.data / "cluster/membership").read_bytes() == record

@@ -66,7 +66,7 @@ def test_a_crash_of_a_node_with_acknowledged_messages_disconnects_their_subscrib
     cluster.cut(a, b)
     a.wait_peer(b, "down")
     device(a, "publisher", durable=False).publish("t", range(20), 1).wait_idle().stop()
-    a.kill()
+    a.kill(mid_flight=True)
     cluster.heal()
     cluster.start()
     wait_gap(subscriber)

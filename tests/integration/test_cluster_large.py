@@ -51,7 +51,7 @@ def test_a_preloaded_payload_is_not_sent_again_and_survives_a_failover(make_clus
         assert cluster.total("preloads_failed") == 0, cluster.describe()
         return b.view()["preloads_completed"] and cluster.total("preloads_completed") == (bytes_sent(cluster) - before) // LARGE
     wait_status(each_copy_was_preloaded, cluster.describe)
-    b.kill()
+    b.kill(mid_flight=True)
     connect(c, "subscriber").message("t", payload)
 
 

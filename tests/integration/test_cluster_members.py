@@ -66,7 +66,7 @@ def test_kills_during_the_first_start_leave_one_cluster(make_cluster, run):
     launch_in_any_order(cluster, 0)
     for node in random.choices(cluster.nodes, k=12):
         time.sleep(random.uniform(0, 2))
-        node.kill()
+        node.kill(mid_flight=True)
         node.start(60)
     cluster.wait_members()
     wait_etcd_members(cluster.nodes[0], 3)
@@ -84,7 +84,7 @@ def test_seeds_keep_their_cluster_over_power_cuts_and_a_lost_disk(make_cluster):
         add_user(b, user)
         children = [wait_until(node.etcd_pid) for node in cluster]
         for node in cluster:
-            node.kill()
+            node.kill(mid_flight=True)
         wait_until(lambda: all(map(has_ended, children)), 30, "etcd ends with its parent")
         launch_in_any_order(cluster, 3 if FULL else 0.5)
         cluster.wait_members()

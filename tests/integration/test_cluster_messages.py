@@ -47,7 +47,7 @@ def test_acknowledged_messages_survive_the_node_of_the_publisher(make_cluster, d
     cluster.wait_agreed(routes=1)
     publisher = device(a, "publisher", durable=False).publish("t", range(50_000), 1)
     publisher.wait(lambda: len(publisher.acknowledged) > (10_000 if full else 300))
-    a.kill()
+    a.kill(mid_flight=True)
     publisher.stop()
     subscriber.wait(lambda: len(subscriber.received) >= len(publisher.acknowledged))
     assert subscriber.received[:len(publisher.acknowledged)] == publisher.acknowledged
@@ -83,12 +83,12 @@ def test_a_spool_drains_once_and_in_order_although_both_nodes_are_killed(make_cl
     publisher.publish("t/1", range(count), 1).publish("t/2", range(count // 10), 2).wait_idle()
     wait_until(lambda: a.peer(b)["spool_records"] >= count)
     time.sleep(60 if full else 0)
-    a.kill()
+    a.kill(mid_flight=True)
     a.start()
     publisher.publish("t/restarted", range(100), 1).wait_idle()
     b.launch()
     wait_until(lambda: a.peer(b)["sent"], 60)
-    b.kill()
+    b.kill(mid_flight=True)
     print(f"killed with {a.peer(b)['spool_records']} records in the spool")
     b.start()
     publisher.publish("t/live", range(100), 1).wait_idle()
@@ -105,7 +105,7 @@ def test_qos_2_arrives_once_if_the_node_is_killed_between_publish_and_pubrec(mak
     b.freeze()  # delays the PUBREC
     publisher.send(wire.publish(5, "t/1", "once", 2, 7))
     wait_until(lambda: a.peer(b)["spool_records"])
-    a.kill()
+    a.kill(mid_flight=True)
     b.thaw()
     cluster.start()
     publisher = connect(a, "publisher")
@@ -125,7 +125,7 @@ def test_kills_of_any_and_of_all_nodes_under_load_keep_qos_2_and_retained_messag
         publisher.publish("t", range(count, count + 300), 2).wait(lambda: len(publisher.acknowledged) > count + 20)
         count += 300
         for node in victims:
-            node.kill()
+            node.kill(mid_flight=True)
         for node in victims:
             node.start()
     subscriber.wait(lambda: ("t", count - 1) in subscriber.received)

@@ -81,7 +81,7 @@ def test_a_node_is_unavailable_while_it_waits_for_a_peer(make_cluster):
     assert a.request("POST", "/publish", {"topic": "t", "payload": "x", "qos": 1}).status == 503
     cluster.start()
     for node in cluster:
-        node.kill()
+        node.kill(mid_flight=True)
     a.start()  # with the stored routes
     wait_value(lambda: [Api(a.ports["api"]).ask("GET", path)[0] for path in HEALTH], lambda got: got == [200] * 3)
 

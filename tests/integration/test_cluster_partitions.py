@@ -83,7 +83,7 @@ def test_a_node_that_returns_does_not_restore_a_deleted_retained_message(make_cl
     wait_until(lambda: retained_at(b) == {"kept/deleted": 1})
     b.stop()
     publisher.publish("kept/deleted", "", 1, retain=True).publish("kept/new", "2", 1, retain=True)
-    a.kill()
+    a.kill(mid_flight=True)
     cluster.start()
     wait_until(lambda: retained_at(a) == retained_at(b) == {"kept/new": 2}, 20, lambda: (retained_at(a), retained_at(b)))
 

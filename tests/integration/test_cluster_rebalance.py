@@ -99,7 +99,7 @@ def test_an_evacuation_moves_all_clients_and_sessions_and_outlasts_a_restart(mak
         assert sorted(mover.numbers(f"live/{name}")) == list(range(count))
 
     cluster.wait_agreed()
-    a.kill()
+    a.kill(mid_flight=True)
     for n in range(offline):
         client = connect(c, f"offline-{n}")
         client.message("stored", "0", qos=2)
@@ -145,7 +145,7 @@ def test_a_rebalance_ends_on_all_nodes_if_one_fails(make_cluster, full, failed):
     assert "takes part" in b.request("POST", "/load_rebalance/b/evacuation/start").document.get("message", "")
     clients.append(connect(b, "still accepted"))
     victim = a if failed == "coordinator" else c
-    victim.freeze()
+    victim.freeze(mid_flight=True)
     began = time.monotonic()
     for node in {a, b, c} - {victim}:
         wait_state(node, None)

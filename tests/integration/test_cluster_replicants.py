@@ -145,7 +145,7 @@ def test_two_cores_serve_everything_acknowledged_after_a_power_cut(make_five, de
             one.publish(f"kept/{one.name}", [1], 1, retain=True).publish(f"t/{one.name}", range(200), 2)
         wait_until(lambda: all(len(one.acknowledged) > 20 for one in devices), 60)
         for node in cluster:
-            node.kill()
+            node.kill(mid_flight=True)
     writer.nodes.remove(rng.choice(cluster.nodes[:3]))
     rng.shuffle(writer.nodes)
     for one in devices:

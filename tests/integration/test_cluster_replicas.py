@@ -13,9 +13,9 @@ def test_a_core_serves_its_sessions_only_after_a_quorum_has_confirmed_them(make_
     subscriber.subscribe("t", 1)
     subscriber.drop()
     for node in cluster:
-        node.freeze()
+        node.freeze(mid_flight=True)
     for node in cluster:
-        node.kill()
+        node.kill(mid_flight=True)
 
     a.start(60)
     wait_until(lambda: a.view()["ready"] and "replicas_missing" in str(a.status()["alarms"]), 90, step=0.5)

@@ -58,7 +58,7 @@ def test_a_spool_follows_a_session_that_has_left_a_node_which_then_fails(make_pr
     publisher.publish("t/1", range(50, 100), 2).wait_idle()
     wait_status(lambda: home.view()["forwarding_records"] and home.view()["replicas"] == [replica.name], home.view)
     assert not subscriber.received
-    home.kill()
+    home.kill(mid_flight=True)
     cluster.heal()
     publisher.publish("t/1", range(100, 150), 2)
     check_once(cluster, [subscriber], ["t/1"], 150)
@@ -86,13 +86,13 @@ def test_messages_in_transit_during_a_failover_arrive_once(make_cluster, device,
         for node in (replica, third):
             cluster.cut(node, home, one_way=fault == "deaf")
     elif fault == "freeze":
-        home.freeze()
+        home.freeze(mid_flight=True)
     else:
-        home.kill()
+        home.kill(mid_flight=True)
     devices[0].move(third)
     publish_until(lambda: replica.view()["failovers"])
     if fault == "kill twice":
-        replica.kill()
+        replica.kill(mid_flight=True)
         replica.start(60)
     elif fault == "freeze":
         home.thaw()
@@ -118,7 +118,7 @@ def test_a_replica_that_has_left_the_in_sync_set_cannot_take_over(make_proxied, 
     replica.etcd.silences = True
     home.etcd.release()  # removes the replica, so only this node has the further messages
     publisher.wait_idle()
-    home.kill()
+    home.kill(mid_flight=True)
     cluster.heal()
     assert replica.etcd.release() == 0
     replica.etcd.silences = False
@@ -179,7 +179,7 @@ def test_two_failovers_that_are_committed_late_leave_one_successor(make_proxied,
     cluster.wait_replicas()
     for node in replicas:
         node.etcd.holds = FAILOVER_ROWS
-    home.kill()
+    home.kill(mid_flight=True)
     publisher.publish("t/1", range(50, 100), 2)
     for node in replicas:
         node.wait_log(f"cluster_shard_row_not_written.*shards/own/{home.name}", 60)

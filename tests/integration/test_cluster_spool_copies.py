@@ -39,7 +39,7 @@ def publish(device, node, numbers):
 
 
 def lose(node):
-    node.kill()
+    node.kill(mid_flight=True)
     shutil.rmtree(node.data)
     node.data.mkdir()
 

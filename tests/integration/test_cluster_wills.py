@@ -31,8 +31,8 @@ def test_a_failover_publishes_the_wills_of_clients_that_stay_away(make_cluster):
     cluster.wait_agreed(routes=1).wait_replicas()
     watcher.ping()
     for node in (b, c):
-        node.freeze()  # the client returns before the failover, however slow this process is
-    a.kill()
+        node.freeze(mid_flight=True)  # the client returns before the failover, however slow this process is
+    a.kill(mid_flight=True)
     c.thaw()
     back = connect_with_will(c, "back")
     b.thaw()
@@ -70,7 +70,7 @@ def test_a_single_node_publishes_the_wills_after_its_restart(net):
     clients = [announce(server, name) for name in ("gone", "left")]
     clients[1].disconnect()
     watch(server).drop()
-    node.kill()
+    node.kill(mid_flight=True)
     node.start()
     watcher = connect(server, "watcher")
     while watcher.message().payload != b"offline":

@@ -52,7 +52,7 @@ def test_killed_in_the_middle(net, rng, compress, mode):
         wait_until(lambda: far.total("delivered") > delivered or delivered == total, 30)
         time.sleep(rng.uniform(0, 0.5))
         delivered = far.total("delivered")
-        far.kill()
+        far.kill(mid_flight=True)
         # Before any repair, acknowledged lines must be readable. A plain log gets the lines of a group after their
         # acknowledgement, so it lacks the last ones until the node is back.
         if mode == "chunks":

@@ -32,7 +32,7 @@ def test_changes_survive_a_kill_and_can_be_taken_back(node):
     assert code_of(node, "/apply", text=edited(node, 12), base=0) == "STALE_BASE"
     assert answer(node, "/apply", {"text": text})["state"] == "unchanged"
     answer(node, "/apply", {"text": edited(node, 12), "confirm_seconds": 5})
-    node.kill()
+    node.kill(mid_flight=True)
     node.start()
     wait_until(lambda: history(node) == ["applied", "reverted"] and limit_of(node) == 11, 60, step=0.5)
     assert code_of(node, "/confirm") == "NOTHING_PENDING"

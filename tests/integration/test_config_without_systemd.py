@@ -132,7 +132,7 @@ def test_the_start_after_a_kill_takes_back_only_an_unconfirmed_change(node):
     wait_until(lambda: not timers(node), SECONDS)
     assert config(node, "apply", "--confirm", "1h", text=with_workers(node, 4))[0] == 0
     assert run(node, "run").returncode == 1 and states(node)[-1] == "pending"  # a second process changes nothing
-    node.kill()
+    node.kill(mid_flight=True)
     node.start()
     assert node.config_path.read_text() == confirmed and "broker_sized workers=3" in node.log()
     assert states(node) == ["applied", "applied", "reverted"]
@@ -140,7 +140,7 @@ def test_the_start_after_a_kill_takes_back_only_an_unconfirmed_change(node):
 
 
 def test_sigterm_during_a_restart_ends_the_process(node):
-    node.freeze()
+    node.freeze(mid_flight=True)
     with socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET) as control:
         folder = node.folder.stat()
         control.connect(f"\0posthouse/{folder.st_dev:x}/{folder.st_ino:x}/posthouse.toml")

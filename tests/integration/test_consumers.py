@@ -28,7 +28,7 @@ def test_only_a_confirmation_advances_a_consumer_and_it_survives_a_kill(net, com
     assert b"".join(lines for _, lines in first) == unconfirmed(node, "billing") == written
     assert len(first) > 10 and [position for position, _ in first] == sorted({position for position, _ in first})
     assert output(node, "confirm", "clicks", "--consumer", "billing", first[4][0]) == b""
-    node.kill()
+    node.kill(mid_flight=True)
     node.start()
     output(node, "confirm", "clicks", "--consumer", "billing", first[1][0])
     assert unconfirmed(node, "billing") == b"".join(lines for _, lines in first[5:])
@@ -61,7 +61,7 @@ def test_a_command_for_each_batch_misses_nothing_while_it_fails_and_the_node_is_
     for _ in range(3):
         count = len(results)
         wait_until(lambda: (consume(), len(results) > count or not producer.is_alive())[1], 30)
-        node.kill()
+        node.kill(mid_flight=True)
         node.start()
     written = producer.finish()
     net.wait_drained(written=written, flush=False)
@@ -290,7 +290,7 @@ def test_a_replay_reaches_one_target_as_new_events_and_the_audit_adds_up(net):
     net.wait_drained()
     far.stop()
     assert output(node, "replay", "clicks", "--since", "1h", "--to", "far") == b"30000 events queued for far\n"
-    node.kill()
+    node.kill(mid_flight=True)
     far.start()
     node.start()
     net.wait_drained()

@@ -72,7 +72,7 @@ def test_an_absent_member_is_reported_and_its_events_come_later(members):
     a, b, c = members
     for node in members:
         store(node, node.name.encode() + b"\n")
-    b.kill()
+    b.kill(mid_flight=True)
     assert json.loads(events(a, "read", "clicks", "--cluster", "--json").stdout)["absent"] == ["b"]
     strict = events(a, "read", *JOB, "--fail-on-gap")
     assert (strict.returncode, strict.stdout) == (1, b"")

@@ -84,7 +84,7 @@ def test_a_script_keeps_its_lease_between_commands_and_over_a_restart(net):
     store(node, b"a\n")
     [(early, _)] = batches(output(node, "read", *JOB, "--lease", "one"))
     store(node, b"b\n")
-    node.kill()
+    node.kill(mid_flight=True)
     node.start()
     assert events(node, "confirm", *JOB, "--lease", "two", early).returncode == 4
     output(node, "release", *JOB, "--lease", "two")

@@ -38,7 +38,7 @@ def test_each_event_counts_once_also_after_a_restart(net):
     deliver(edge, 40)
     wait_until(lambda: dc.total("delivered") == 340, 60)
     edge.stop()
-    dc.kill()
+    dc.kill(mid_flight=True)
     edge.start()
     dc.start()
     after_crash, after_stop = after_next_sample(dc, edge)

@@ -19,7 +19,7 @@ def refusal(node):
 def test_a_new_directory_has_the_current_level_and_a_plain_leveldb_cannot_change_it(net):
     node = net.receiver().start()
     assert (level_of(node), node.status()["awaiting_finalize"]) == (CURRENT, [])
-    node.kill()
+    node.kill(mid_flight=True)
     before = snapshot(node.data)
     with pytest.raises(plyvel.IOError, match=f"the data level is {CURRENT}"):
         plyvel.DB(str(node.data / "store"), create_if_missing=True)
@@ -55,7 +55,7 @@ def test_only_the_operator_finalizes_and_the_waiting_repair_applies_at_once(net)
     append(edge.source_dir / "app/1.log", b"after\n")
     events = map(json.loads, wait_lines(far, "app", 2))
     assert [(event["payload"], event.get("node")) for event in events] == [("before", None), ("after", "edge")]
-    relay.kill()
+    relay.kill(mid_flight=True)
     assert level_of(relay.start()) == CURRENT and obstacles(relay, OLD) == ["data_level"]
 
 
@@ -98,8 +98,8 @@ def test_a_second_attempt_completes_one_that_a_disk_has_interrupted(make_cluster
     cluster.start()
     (b.data / "store/CURRENT.new").mkdir()
     assert "It has failed on node b" in refusal(a)
-    a.kill()
-    b.kill()
+    a.kill(mid_flight=True)
+    b.kill(mid_flight=True)
     (b.data / "store/CURRENT.new").rmdir()
     assert list(map(level_of, cluster.start())) == [CURRENT, OLD]
     finalize(a)
@@ -114,6 +114,6 @@ def test_a_new_directory_takes_the_level_of_its_cluster(make_cluster, etcd):
     cluster.start()
     wait_until(lambda: level_of(new) == OLD, 30)
     new.wait_log("data_level_changed")  # a lower level applies before it is stored
-    new.kill()
+    new.kill(mid_flight=True)
     assert level_of(old) == OLD and obstacles(new, OLD) == []
     plyvel.DB(str(new.data / "store")).close()

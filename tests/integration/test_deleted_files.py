@@ -63,7 +63,7 @@ def test_a_store_that_is_moved_away_acknowledges_nothing_until_it_returns(net, t
     (tmp_path / "aside").rename(node.data / "store")
     wait_until(lambda: packet in publisher.published)
     publisher.close()
-    node.kill()
+    node.kill(mid_flight=True)
     subscriber = mqtt.Client(node.start().mqtt_port, "durable", clean=False)
     wait_until(lambda: subscriber.payloads() == [b"before", b"during"], 20, lambda: str(subscriber.payloads()))
     subscriber.close()

@@ -58,7 +58,7 @@ def test_commands_wait_on_disk_and_enter_the_gateway_once_across_kills(shops):
     for number, payload in enumerate(sent):
         application.publish(f"{DOOR}/{number // 2 % 5}", payload, 1, wait=number % 20 == 19)
     application.close()
-    dc.kill()
+    dc.kill(mid_flight=True)
     dc.start()
     gateway.start()
 
@@ -66,7 +66,7 @@ def test_commands_wait_on_disk_and_enter_the_gateway_once_across_kills(shops):
         return gateway.request("GET", "/clients/device").document["mqueue_len"]
     for step, node in enumerate([gateway, dc, gateway, dc], 1):
         wait_until(lambda: queued() >= 250 * step, 90, gateway.log)
-        node.kill()
+        node.kill(mid_flight=True)
         node.start()
     shops.client(dc).publish(DOOR, b"last", 1)
     expect(shops.client(gateway, name="device"), *sent, b"last")
@@ -256,7 +256,7 @@ def test_commands_come_from_any_node_of_a_cluster_and_survive_the_loss_of_one(ne
     for number in range(100):
         sent.append(b"%d" % number)
         application.publish(DOOR, sent[-1], 1)
-    host.kill()
+    host.kill(mid_flight=True)
     gateway.thaw()
     expect(device, *sent)
     application.publish(DOOR, b"last", 1)

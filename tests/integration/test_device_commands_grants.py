@@ -84,7 +84,7 @@ def test_stored_messages_of_a_shop_stay_no_commands_after_a_crash(shops):
     expect(application, b"forged", b"forged")
     application.publish(DOOR, b"waited", 1)
     application.publish("shops/shop-3/mode", b"day", 1, retain=True)
-    dc.kill()
+    dc.kill(mid_flight=True)
     intruder.publish(DOOR, b"spooled", 1, retain=True)
     dc.start()
     application = shops.client(dc, DOOR)

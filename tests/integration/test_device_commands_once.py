@@ -56,7 +56,7 @@ def test_no_stale_command_runs_after_a_failover_between_two_datacenters(net, sho
     gateway = shops.gateway(first.start(), second)
     wait_subscribed(gateway)
     door = shops.client(gateway, DOOR)
-    first.kill()
+    first.kill(mid_flight=True)
     second.start()
     wait_alarm(gateway, "commands_split", "came from 'dc-1', and now come from 'dc-2'")
     applications = [shops.client(node, OUTCOMES) for node in (first.start(), second)]
@@ -66,7 +66,7 @@ def test_no_stale_command_runs_after_a_failover_between_two_datacenters(net, sho
             send(application, name)
     expect_outcomes(applications[1], twice[-1], "at_gateway", "acknowledged")
 
-    second.kill()
+    second.kill(mid_flight=True)
     wait_alarm(gateway, "commands_split", "came from 'dc-2', and now come from 'dc-1'")
     send(applications[0], "new")
     expect(door, *[name.encode() for name in twice], b"new")
@@ -106,7 +106,7 @@ def test_unconfirmed_commands_with_qos_2_are_not_repeated(shops, replaced, resta
         send(application, "later", qos=2)
         if restarts:
             application.close()
-            dc.kill()
+            dc.kill(mid_flight=True)
             application = shops.client(dc.start(), name="application")
         if replaced:
             gateway.data.rename(gateway.folder / "replaced")

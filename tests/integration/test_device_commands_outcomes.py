@@ -126,7 +126,7 @@ def test_a_command_that_expires_without_an_acknowledgement_is_unknown(shops):
         valve.upwards = False
         send(application, "open", MessageExpiryInterval=5)
         expect(door, b"open")
-        gateway.kill()
+        gateway.kill(mid_flight=True)
         assert expect_outcomes(application, "open", "unknown")["reason"] == "command_expired"
         wait_drops(dc, command_expired=1)
 

@@ -340,7 +340,7 @@ def test_what_comes_later_comes_by_the_rules_of_that_time(net, killed):
         reset(of)
     wait_until(lambda: mqtt(node, "connections") == 0 and mqtt(node, "delayed") == 2, WAIT)
     subscribed = mqtt(node, "subscriptions")
-    node.kill() if killed else node.stop()
+    node.kill(mid_flight=True) if killed else node.stop()
     node.tables["broker.acl"] = [{"permission": "deny", "action": "publish", "topics": ["x/+/bad"]},
                                  {"permission": "deny", "action": "subscribe", "topics": ["y/bad"]}]
     node.write_config()

@@ -90,7 +90,7 @@ def test_a_crash_with_a_connected_session_causes_no_difference(net):
     client = Session(node.mqtt_port, "pump")
     client.subscribe("t/#", 1)
     publish_all(node, 100)
-    node.kill()
+    node.kill(mid_flight=True)
     wait_balance(node.start(), "sessions", opening=100, held=100)
     assert drain(client := Session(node.mqtt_port, "pump"), 100) == list(range(1, 101))
     wait_balance(node, "sessions", opening=100, out=100)

@@ -89,7 +89,7 @@ def test_a_start_restores_the_unsynced_end_of_a_spool(net):
                        timeout=patience(10))
         wait_until(lambda n=n: sum(row["in"] for row in edge.status()["routes"]) > n, 10)
         synced = synced or {path: path.stat().st_size for path in edge.data.glob("spool/pay/*.seg")}
-    edge.kill()
+    edge.kill(mid_flight=True)
     (segment, size), = synced.items()
     os.truncate(segment, size)  # as a power cut may do
     edge.start()

@@ -74,7 +74,7 @@ def test_a_message_for_later_survives_a_kill(served):  # noqa: F811
     assert served.api.get("/api/v5/stats")[0]["delayed.count"] == 1
     for topic in ("$delayed/x/t", "$delayed/1/$SYS/t", "$delayed/1/"):
         assert served.api.ask("POST", "/api/v5/publish", {"topic": topic, "payload": "x"})[0] == 400
-    served.kill()
+    served.kill(mid_flight=True)
     served.start()
     wait_until(lambda: served.api.ask("GET", "/api/v5/mqtt/retainer/message/later")[0] == 200, 30)
 

@@ -146,7 +146,7 @@ def test_a_stolen_gateway_loses_its_link_to_a_relay(shops):
     revoked = relay.data / "fleet/revoked"  # a version byte and the keys; a revocation applies before it is stored
     wait_until(lambda: revoked.exists() and revoked.stat().st_size > 1, 60, relay.log)
     manager.stop()
-    relay.kill()
+    relay.kill(mid_flight=True)
     shops.write(stolen)
     relay.start().wait_log("link_peer_refused.*is revoked", 60)
     assert ask(connect(relay, files_of(stolen)), STANDING, "shop-1", b"\0\0")[0] == REFUSED

@@ -77,7 +77,7 @@ def test_a_restore_undoes_no_revocation(shops, keeper):
     must(manager, "fleet", "revoke", "shop-1")
     node = manager if keeper == "manager" else (shops.add_relay() if keeper == "relay" else shops.add_gateway("shop-2")).start()
     wait_until((node.data / "fleet/receipts").exists, 60)
-    node.kill()
+    node.kill(mid_flight=True)
     node.start()
     restore(manager, new_disk=keeper != "manager")
     manager.wait_log("revocation_restored", 60)

@@ -47,7 +47,7 @@ def test_events_from_the_network_have_their_origin_after_crashes_of_both_nodes(n
     for part in range(3):
         assert post(edge, "/events/a", text_of(range(part * 500, part * 500 + 500))).status == 200
         for node in (far, edge):
-            node.kill()
+            node.kill(mid_flight=True)
             node.start()
     got = events(far, "a", 1500)
     assert [event["payload"] for event in got] == list(range(1500))

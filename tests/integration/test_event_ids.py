@@ -110,7 +110,7 @@ def test_crashes_repeat_no_line(net, index):
         before = len(sent)
         sent += write(edge, f"t{turn}", 1500)
         wait_until(lambda before=before: len(index.lines("a")) > before, 30, step=0.002)
-        edge.kill()
+        edge.kill(mid_flight=True)
         sent += write(edge, f"d{turn}", 10)
         edge.start()
     wait_total(edge, "delivered", len(sent))

@@ -51,7 +51,7 @@ def test_each_record_keeps_its_time_through_a_relay_and_crashes(net, log, format
     net.start()
     for part, node in enumerate((edge, relay, far)):
         append(log, "".join(record(n, f'say "{n}"', format=format) for n in range(part * 5000, part * 5000 + 5000)))
-        node.kill()
+        node.kill(mid_flight=True)
         node.start()
     assert sorted(pairs(far, 15000)) == [(time_of(n), f'say "{n}"') for n in range(15000)]
     audited(edge)

@@ -33,7 +33,7 @@ def test_lines_of_files_are_filtered_and_counted_through_crashes(net, rng):
     lines = [rng.choice([f"DEBUG {n}", f"in {n} pw=hunter{n} ok", f"plain {n}"]) for n in range(60_000)]
     for part in range(6):
         append(edge.source_dir / "app" / f"{part}.log", text_of(lines[part * 10_000:][:10_000]))
-        (edge, relay)[part % 2].kill()
+        (edge, relay)[part % 2].kill(mid_flight=True)
         (edge, relay)[part % 2].start()
     kept = [line.split("hunter")[0] + "*** ok" if "pw" in line else line for line in lines if "DEBUG" not in line]
     wait_total(edge, "in", len(lines))
@@ -59,7 +59,7 @@ def test_an_input_stores_no_secret_and_keeps_its_count(net):
     node = input_node(net, "http", routes=routes("files", "away"),
                       tables={"upstreams": {"away": [f"127.0.0.1:{net.ports.take()}"]}}).start()
     assert post(node, "/events/a", "DEBUG\nkept pw=hunter2\nDEBUG\n").status == post(node, "/events/a", "DEBUG\n").status == 200
-    node.kill()
+    node.kill(mid_flight=True)
     node.start()
     assert wait_lines(node, "a", 1) == ["kept pw=***"] and b"hunter2" not in bytes_below(node.data)
     assert [(row["in"], row["dropped_filter"]) for row in node.status()["routes"]] == [(4, 3), (4, 3)]
@@ -109,7 +109,7 @@ def test_new_filters_change_no_batch_that_may_have_been_sent(net, crash):
     for rule in ({"drop": "last"}, {"drop": "INFO"}):
         edge.tables["route"][0]["filter"] = [rule]
         if crash:
-            edge.kill()
+            edge.kill(mid_flight=True)
             edge.write_config()
             edge.start()
         else:

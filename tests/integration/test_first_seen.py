@@ -89,7 +89,7 @@ def test_lines_keep_their_times_through_an_outage_a_rotation_and_a_crash(net, se
     write("two")
     rotate(log, rotation)
     write("three")
-    edge.kill()
+    edge.kill(mid_flight=True)
     write("while the node is down")
     far.start()
     server.up.set()
@@ -135,7 +135,7 @@ def test_a_crash_repeats_a_request_with_the_same_text(net, server, upgraded):
         if server.requests:
             break
         time.sleep(0.05)
-    edge.kill()
+    edge.kill(mid_flight=True)
     first = server.requests[0]
     server.up.set()
     wait_total(edge.start(), "delivered", number + 1, 60)

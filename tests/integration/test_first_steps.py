@@ -62,9 +62,9 @@ def test_a_publish_is_acknowledged_only_when_it_cannot_be_lost(net):
         subprocess.run(["mosquitto_pub", "-p", str(edge.mqtt_port), "-t", "sensors/x", "-m", f"m{n}", "-q", "1"], check=True,
                        timeout=patience(10))
         if n % 5 == 0:
-            edge.kill()
+            edge.kill(mid_flight=True)
             edge.start()
-    edge.kill()
+    edge.kill(mid_flight=True)
     relay.start()
     edge.start()
     wait_until(lambda: len(readers.lines(far.events_dir, "sensors")) >= 20, 20)

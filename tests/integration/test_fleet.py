@@ -105,7 +105,7 @@ def test_a_silent_gateway_raises_an_alarm_until_it_returns_or_is_forgotten(net, 
     assert_rule_fires(dc, "shop-2", tmp_path)
 
     assert verb(dc, "fleet", "forget", "shop-2").stdout == "1 gateway forgotten\n"
-    dc.kill()
+    dc.kill(mid_flight=True)
     dc.start()
     wait_until(lambda: gateways(dc)["relay"]["state"] == "online", 60)
     uptime = gateways(dc)["relay"]["uptime_seconds"]

@@ -78,7 +78,7 @@ def test_the_target_has_all_lines_and_a_crash_repeats_none(net, server):
     for _ in range(3):
         sent += write(edge, "a", range(len(sent), len(sent) + 100))
         assert flushed(edge) == "ok       route all to out\nflushed\n"
-        edge.kill()
+        edge.kill(mid_flight=True)
         assert server.lines("a") == sent
         edge.start()
     flushed(edge)

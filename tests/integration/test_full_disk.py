@@ -122,7 +122,7 @@ def test_a_relay_that_filled_its_own_disk_is_killed_and_starts_again(net, rng, s
         left = free_bytes(relay.data)
         assert 8 * MIB < left < 32 * MIB, left
         time.sleep(rng.uniform(0, 1))
-        relay.kill()
+        relay.kill(mid_flight=True)
         relay.start(20)
     wait_until(lambda: full(relay), 20, relay.log)
     assert relay.spool_bytes() > 30 * MIB and relay.total("queued") > 0
@@ -152,7 +152,7 @@ def test_removed_mqtt_sessions_give_their_disk_space_back(net, small_disk):
     assert free_bytes(node.data) > 60 * MIB, "more than the reserve is free"
     assert "disk_full" not in alarm_codes(node)
     assert node.status()["mqtt"]["dropped_queue_full"] == 0
-    node.kill()
+    node.kill(mid_flight=True)
     node.start()
     assert publish(node.mqtt_port, "after the restart", 5) == 0x10, "no matching subscribers"
     before = free_bytes(node.data)

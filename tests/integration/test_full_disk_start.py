@@ -73,7 +73,7 @@ def test_a_restart_on_a_full_disk_loses_nothing(net, small_disk):
     relay.start()
     writers.append_lines(edge.source_dir / "clicks/1.log", "s", 0, 1000)
     wait_until(lambda: relay.status_or_none() and relay.route("all")["queued"] == 1000, 20)
-    relay.kill()
+    relay.kill(mid_flight=True)
     fill(relay.data / "ballast")
     check_resumes(relay, relay.data / "ballast")
     far.start()
@@ -145,7 +145,7 @@ def test_a_damaged_store_is_told_and_waited_for(net):
     peer.send(link.events("clicks", b"one\n", 0, peer.node))
     peer.wait_for(link.ACK)
     peer.close()
-    far.kill()
+    far.kill(mid_flight=True)
     kept = {path: path.read_bytes() for path in far.data.glob("store*/*") if path.suffix in (".log", ".jnl")}
     assert len(kept) == 2
     for path in kept:
@@ -173,7 +173,7 @@ def test_a_damaged_log_is_mended_from_the_journal_and_told(net, spoil):
     peer = link.Peer.resumed(far.link_port)
     peer.send(link.events("clicks", b"one\n", 0, peer.node))
     peer.wait_for(link.ACK)
-    far.kill()
+    far.kill(mid_flight=True)
     for path in (far.data / "store").glob("*.log"):
         spoil(path)
     far.start()

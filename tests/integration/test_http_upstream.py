@@ -66,7 +66,7 @@ def test_no_event_is_lost_when_clickhouse_and_the_node_are_killed(net, rng, clic
         time.sleep(0.6)
         clickhouse.kill()
         if crash % 2:
-            edge.kill()
+            edge.kill(mid_flight=True)
             edge.start()
         clickhouse.start()
     total = sum(sum(one.finish().values()) for one in producers)

@@ -82,7 +82,7 @@ def test_no_body_exceeds_batch_max_and_each_event_keeps_its_key_over_a_crash(net
             backlog(edge, 6000, category, text)
         edge.start()
         wait_until(lambda: len(hook.requests) >= 4, 30, edge.status)
-        edge.kill()
+        edge.kill(mid_flight=True)
         restarted.set()
         wait_total(edge.start(), "delivered", 18_000, 60)
     assert MIB // 4 < max(len(request.body) for request in hook.requests) <= MIB

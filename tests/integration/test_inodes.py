@@ -43,7 +43,7 @@ def use_up_inodes(path_of):
 
 def test_a_node_without_a_free_inode_starts_and_waits_for_its_consumer(net, site):
     far, send = site
-    far.kill()
+    far.kill(mid_flight=True)
     use_up_inodes(lambda number: old_chunk(far, "slow", number))
     far.start()
     wait_until(lambda: any(a["code"] == "disk_full" and "inodes" in a["text"] for a in far.status()["alarms"]), 20, far.log)

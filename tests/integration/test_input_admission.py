@@ -203,7 +203,7 @@ def test_bad_records_become_masked_dead_letters_once(net):
         assert "line 2" in answer.pop("message") and answer == {"events": 2, "rejected": 3, "repeated": repeated}
     assert numbers(node)["dead_lettered"] == 2
     check_audit(node)
-    node.kill()
+    node.kill(mid_flight=True)
     assert b"hunter2" not in (node.data / "dead-letters/own.log").read_bytes()
     node.start()
 

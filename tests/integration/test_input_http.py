@@ -132,7 +132,7 @@ def test_a_repeated_key_stores_nothing_twice(net):
         return json.loads(reply.body).get("repeated", reply.status)
     with concurrent.futures.ThreadPoolExecutor(20) as pool:
         assert sorted(pool.map(lambda _: send(), range(20))) == [False] + [True] * 19
-    node.kill()
+    node.kill(mid_flight=True)
     node.start()
     assert [send(), send(b"other"), send(category="b")] == [True, 422, False]
     assert readers.lines(node.events_dir, "a") == [b"once"]
@@ -179,7 +179,7 @@ def test_senders_with_keys_get_each_line_through_once_over_kills_and_reloads(net
                 time.sleep(rng.random() / 5)
                 node.tables["route"][0]["spool"] = {"size_max": f"{turn + 1}GiB"}
                 assert reload(node) is None
-                node.kill()
+                node.kill(mid_flight=True)
                 node.start()
         finally:
             disturbing = False

@@ -185,7 +185,7 @@ def test_a_stop_stores_the_lines_that_have_arrived(net):
     with connect(node) as sender:
         sender.sendall(b"<13>first\n<13>incomplete")
         wait_number(node, "stored", 1)
-        node.freeze()
+        node.freeze(mid_flight=True)
         send_datagrams(node, [b"<13>queued"] * 50)
         node.process.terminate()
         node.thaw()

@@ -85,7 +85,7 @@ def test_duplicates_after_a_crash_are_counted_and_have_one_identity(net, mock):
     mock.call("broker_push_request_error_rtts", leader, kafka.PRODUCE, 1, 0, 20_000)  # stored, and answered late
     append(edge.source_dir / "a.log", "x\ny\n")
     wait_until(lambda: len(mock.records("a")) == 3)
-    edge.kill()
+    edge.kill(mid_flight=True)
     append(edge.source_dir / "a.log", "new\n")
     edge.start()
     wait_total(edge, "delivered", 4)

@@ -18,7 +18,7 @@ def mortal(net, rng, seconds, victims, kills, down=0.3):
         while moments and moments[0][0] <= now:
             _, victim = moments.pop(0)
             if victim.running():
-                victim.kill()
+                victim.kill(mid_flight=True)
                 back.append((now + rng.uniform(0, down), victim))
             else:
                 moments.append((now + 0.2, victim))

@@ -88,6 +88,6 @@ def test_a_frozen_receiver_does_not_let_later_messages_overtake(net, shops):
     first, second = sorted(receivers, key=received, reverse=True)
     first.freeze()
     publish(device, sent, 20)
-    first.kill()  # with batches that it has not answered
+    first.kill(mid_flight=True)  # with batches that it has not answered
     publish(device, sent, 20)
     expect(applications[second], *sent[1:])

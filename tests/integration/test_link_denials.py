@@ -50,7 +50,7 @@ def test_a_spool_parks_the_category_through_a_crash(shops, upstream):
     far = receiver(shops, {"name": "shop-*", "categories": TYPO})
     edge = edge_of(shops, far, upstream)
     post(edge, 0, 100)
-    edge.kill()
+    edge.kill(mid_flight=True)
     edge.start()
     post(edge, 100, 100)
     wait_until(lambda: len(readers.lines_so_far(far.events_dir, "clicks")) == 200, 60, edge.status)

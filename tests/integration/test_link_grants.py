@@ -45,7 +45,7 @@ def test_denied_topics_wait_through_a_crash_and_arrive_once(shops, topics):
         device.publish(topic, b"%d" % number, 1)
     device.publish("alarms/fire", b"0", 1)
     wait_until(application.topics, 120, gateway.status)
-    gateway.kill()
+    gateway.kill(mid_flight=True)
     grant(dc, {"name": "shop-*"})
     gateway.start().wait_idle(60)
     wait_until(lambda: len(application.messages) > len(denied), 30)

@@ -50,7 +50,7 @@ def test_each_file_of_several_trees_has_its_own_category(net, logs):
     node = reader(net, {"dir": logs / "nginx"}, {"dir": logs / "apache"}).start()
     append(logs / "apache/a/b/c/журнал.log", "apache/a/b/c/журнал.log\n")
     assert [wait_lines(node, category, 1, 10) for category in names.values()] == [[name] for name in names]
-    node.kill()
+    node.kill(mid_flight=True)
     append(logs / "nginx/access.log", "late\n")
     (logs / "nginx/access.log").rename(logs / "nginx/access.log.1")
     append(logs / "nginx/access.log", "new\n")
@@ -82,7 +82,7 @@ def test_links_of_the_kubelet_select_files_and_follow_their_rotations(net, logs)
     wait_lines(node, "shop.cart", 1, 10)
     append(target, cri("stdout F two"))
     wait_lines(node, "shop.cart", 2, 10)  # less than the interval of scans
-    node.kill()
+    node.kill(mid_flight=True)
     append(target, cri("stdout F three"))
     target.rename(target.with_name("0.log.20261227-073659"))
     append(target, cri("stdout F four"))
@@ -134,7 +134,7 @@ def test_split_lines_of_containers_are_joined_over_a_crash(net, logs, format, fi
     append(logs / "c.log", first)
     node = reader(net, {"dir": logs, "format": format}).start()
     wait_lines(node, "logs_c", 1)
-    node.kill()
+    node.kill(mid_flight=True)
     append(logs / "c.log", rest)
     assert wait_lines(node.start(), "logs_c", 5) == ["a  b", "between", "long", "", "no record"]
     audited(node)

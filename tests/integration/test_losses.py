@@ -40,7 +40,7 @@ def check_alert(node, name, code):
 def check_lasts_until_resolved(node, code, amount):
     wait_until(lambda: alarms(node).get(code, "").startswith(amount), 30, lambda: str(alarms(node)))
     assert resolve(node, code, "another subject").returncode == 1
-    node.kill()
+    node.kill(mid_flight=True)
     replace_paths(node.start())
     node.restart()
     assert alarms(node)[code].startswith(amount)
@@ -51,7 +51,7 @@ def check_lasts_until_resolved(node, code, amount):
     check_alert(node, "PosthouseDataLost", code)
     about, = (row["about"] for row in audit["findings"] if row["code"] == code)
     assert resolve(node, code, about).stdout == "1 alarm resolved\n"
-    node.kill()
+    node.kill(mid_flight=True)
     assert code not in alarms(node.start()) and f"resolved {code} {about}: {amount}" in audited(node)
 
 
@@ -88,7 +88,7 @@ def test_the_first_lines_of_an_outage_arrive_or_are_counted_after_a_truncation(n
 
 def test_datagrams_that_the_kernel_drops_just_before_a_stop(net):
     node = input_node(net, "syslog").start()
-    node.freeze()
+    node.freeze(mid_flight=True)
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as sender:
         for _ in range(20_000):
             sender.sendto(b"<13>" + b"x" * 1000, ("127.0.0.1", port_of(node)))
@@ -158,7 +158,7 @@ def test_a_received_file_that_another_program_has_truncated(net):
     node, far = queued_lines(net)
     net.start()
     wait_total(node, "delivered", 2)
-    far.kill()
+    far.kill(mid_flight=True)
     readers.chunks(far.events_dir, "in")[0].write_bytes(b"<13>first\n")
     far.start()
     with connect(node) as sender:

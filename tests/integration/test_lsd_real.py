@@ -114,7 +114,7 @@ def test_our_receiver_dies_under_a_real_client(net, rng, daemon):
     client = daemon("client", client={"to": [f"127.0.0.1:{far.lsd_port}"]})
     producer = produced(client.source / "clicks", rng, 10_000)
     time.sleep(1)
-    far.kill()
+    far.kill(mid_flight=True)
     far.start()
     written = producer.finish()
     # It waits a minute after any blip.

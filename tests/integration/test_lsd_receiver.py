@@ -176,7 +176,7 @@ def test_what_was_answered_survives_kill(net, rng):
             answered.update(b"%d-%d-%d" % (turn, n, i) for i in range(10))
             n += 1
         client.send(lsd.request(lsd.event("k", turn, 9, [b"in flight\n"] * 100)))
-        far.kill()
+        far.kill(mid_flight=True)
         far.start()
         client.close()
     got = [one for one in readers.lines(far.events_dir, "k") if one != b"in flight"]

@@ -210,7 +210,7 @@ def test_restarts_repeat_nothing_and_a_kill_only_what_was_in_flight(net, rng, se
     producer.start()
     for _ in range(4):
         time.sleep(0.4)
-        edge.kill()
+        edge.kill(mid_flight=True)
         edge.start()
     earlier, written = sum(written.values()), producer.finish()
     net.wait_drained(60, {**written, "clicks": earlier}, flush=False)
@@ -232,7 +232,7 @@ def test_our_two_ends_and_kills_of_each(net, rng):
     producer.start()
     for victim in (far, edge, far, edge):
         time.sleep(0.5)
-        victim.kill()
+        victim.kill(mid_flight=True)
         time.sleep(0.2)
         victim.start()
     written = producer.finish()
@@ -281,7 +281,7 @@ def test_a_spool_waits_while_the_receiver_is_down(net, servers):
     for n in range(200):
         client.accepted(lsd.event(f"c{n % 5}", 1, n, [b"%d\n" % n] * 10))
     wait_until(lambda: any(a["code"] == "upstream_unreachable" for a in relay.status()["alarms"]), 10)
-    relay.kill()
+    relay.kill(mid_flight=True)
     relay.start()
     back = servers(port=port, tick=0)
     net.wait_drained(flush=False)

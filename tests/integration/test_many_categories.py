@@ -73,7 +73,7 @@ def test_new_categories_delay_nobody_for_long(net):
     assert first_lines.count(b"first line\n") == CATEGORIES
     assert all((far.events_dir / f"b{n:05}" / f"b{n:05}_current").exists() for n in range(0, CATEGORIES, 100))
     # The same after kill -9, with thousands of categories to recover.
-    far.kill()
+    far.kill(mid_flight=True)
     far.start()
     peer = link.Peer(far.link_port, seconds=60)
     assert peer.greet()[0] == link.HELLO

@@ -25,7 +25,7 @@ def test_a_metered_link_sends_alarms_first_and_loses_no_batch_in_a_crash(net):
     publish(edge, "alarms", [0])
     assert stored_numbers(far, "alarms", 1) == [0]
     assert len(readers.lines(far.events_dir, "readings")) == 1
-    edge.kill()
+    edge.kill(mid_flight=True)
     edge.start()
     assert stored_numbers(far, "readings", 10) == list(range(10))
 

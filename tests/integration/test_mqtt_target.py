@@ -85,7 +85,7 @@ def test_kills_give_a_durable_session_everything_once(net, rng):
             acknowledged.add(f"message {round_} {n}")
         asked += 200
         time.sleep(rng.random() * 0.3)
-        node.kill()
+        node.kill(mid_flight=True)
         p.drop()
         node.start()
     wait_until(lambda: node.route("lines")["in"] >= len(lines), 60)

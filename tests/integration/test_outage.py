@@ -24,7 +24,7 @@ def test_a_receiver_that_is_down_under_load(net, rng, full):
     producer = writers.Producer(edge.source_dir / "clicks", total, 10_000, rng)
     producer.start()
     wait_until(lambda: far.total("delivered") > 1000, 10)
-    far.kill()
+    far.kill(mid_flight=True)
     begun = time.monotonic()
     wait_until(lambda: time.monotonic() - begun > down, down + 10)
     assert relay.route("all")["queued"] > 0
@@ -66,7 +66,7 @@ def test_s4_a_frozen_receiver_whose_kernel_took_the_bytes(net):
     writers.append_lines(edge.source_dir / "clicks/1.log", "s", 1, 50)
     wait_until(edge.waiting, 10)
     wait_until(lambda: edge.status()["upstreams"][0]["receivers"][0]["in_flight_bytes"] > 0, 10)
-    far.kill()
+    far.kill(mid_flight=True)
     far.start()
     net.wait_drained(flush=False)
     readers.check_once([readers.lines(far.events_dir, "clicks")], {"s": 51})
@@ -105,7 +105,7 @@ def test_a_stopped_receiver_gives_its_events_back_while_new_lines_flow(net):
         write()
         return set(readers.lines(stopped.events_dir, "clicks") + readers.lines(other.events_dir, "clicks"))
     wait_until(lambda: arrived() and all(readers.lines(one.events_dir, "clicks") for one in (stopped, other)), 10)
-    stopped.freeze()
+    stopped.freeze(mid_flight=True)
     expected = {writers.line("s", number, 32)[:-1] for number in range(written + 8)}
     wait_until(lambda: arrived() >= expected, 15, lambda: f"{len(expected - arrived())} of {len(expected)} lines wait")
     edge.wait_log(f'alarm_raised code=receiver_unreachable about="upstream next, receiver {stopped.link}"')
@@ -203,7 +203,7 @@ def test_s8_refused_and_the_acknowledgement_lost(net):
     for n in range(5):
         writers.append_lines(edge.source_dir / "surplus/1.log", "r", n, 1)
         time.sleep(0.01)
-        far.kill()
+        far.kill(mid_flight=True)
         far.start()
     net.wait_drained(flush=False)
     row = edge.route("all")
@@ -220,7 +220,7 @@ def test_s10_the_sender_restarts_five_times_before_a_blocked_receiver(net):
     wait_until(edge.waiting, 10)
     for n in range(5):
         if n % 2:
-            edge.kill()
+            edge.kill(mid_flight=True)
             edge.start()
         else:
             edge.restart()
@@ -282,7 +282,7 @@ def test_sigterm_under_load_and_with_a_dead_upstream(net, rng):
     producer = writers.Producer(edge.source_dir / "load", 30_000, 15_000, rng)
     producer.start()
     wait_until(lambda: far.total("delivered") > 5000, 10)
-    far.freeze()
+    far.freeze(mid_flight=True)
     edge.stop()
     far.thaw()
     far.stop()

@@ -55,7 +55,7 @@ def test_nothing_is_pulled_before_it_can_be_sent(net, server):
     edge.start()
     wait_until(lambda: edge.status()["upstreams"][0]["receivers"][0]["state"] == "unreachable" and edge.waiting())
     holds_for(lambda: edge.total("in") == 0, 1)
-    edge.kill()
+    edge.kill(mid_flight=True)
     edge.tables["route"][0]["filter"] = [{"mask": r"pw=(?P<secret>\w+)"}]
     edge.write_config()
     server.start()
@@ -73,7 +73,7 @@ def test_reloads_and_crashes_keep_the_order_and_count_each_repeat(net, server):
         sent += write(edge, "a", range(len(sent), len(sent) + 2000))
         wait_until(lambda turn=turn: len(set(server.lines("a"))) > 2000 * turn, 30, relay.status, step=0.002)
         if turn % 2:
-            relay.kill()
+            relay.kill(mid_flight=True)
             relay.start()
         else:
             relay.tables["upstream"][0]["request_timeout"] = f"{40 + turn}s"
@@ -139,7 +139,7 @@ def test_a_parked_backlog_may_exceed_the_memory_of_the_output(net, server):
     good = write(edge, "good", range(300))
     server.start()
     wait_arrived(server, "good", good, relay)
-    relay.kill()
+    relay.kill(mid_flight=True)
     server.allow("denied")
     wait_total(relay.start(), "delivered", len(denied) + len(good), 60)
     wait_arrived(server, "denied", denied, relay)

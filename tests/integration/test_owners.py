@@ -64,5 +64,5 @@ def test_one_client_cannot_use_up_the_sessions(gateway):
         wait_until(lambda: node.status()["mqtt"]["connections"] == 0, 20)
         assert node.status()["mqtt"]["sessions"] <= 1001
         assert leave(node, "device", "eva", source="127.0.0.2")[1] == 0
-        node.kill()
+        node.kill(mid_flight=True)
         node.start()

@@ -55,7 +55,7 @@ def test_the_events_of_a_wiped_relay_are_missing_until_an_operator_resolves_them
     dc.restart()
     assert f"30 events missing, sent between {row['missing_from']}" in alarms(dc)["events_missing"]
     assert run(dc, "alarms", "resolve", "events_missing").returncode == 0
-    dc.kill()
+    dc.kill(mid_flight=True)
     relay.start()
     assert "events_missing" not in alarms(dc.start())
     dc.stop()

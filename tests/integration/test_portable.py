@@ -66,7 +66,7 @@ def test_the_agent_delivers_each_line_over_tls_and_a_kill(net, pki):
         writers.append_lines(edge.source_dir / "clicks/1.log", "edge", first, 1000)
         edge.start(120)
         wait_until(lambda: len(readers.lines_so_far(far.events_dir, "clicks")) >= first + 1000, 120, edge.log, step=0.2)
-        edge.kill()
+        edge.kill(mid_flight=True)
     readers.check_once([readers.lines_so_far(far.events_dir, "clicks")], {"edge": 2000})
 
 

@@ -29,7 +29,7 @@ class Device:
         run("mount", "-o", "loop,commit=600,noinit_itable", self.image, self.path)
 
     def cut_power(self, node):
-        node.kill()
+        node.kill(mid_flight=True)
         copy = self.path.with_suffix(".copy")
         run("cp", "--sparse=always", self.image, copy)
         run("umount", self.path)
@@ -126,7 +126,7 @@ def damage_and_replace_store(node, data):
     node.launch()
     wait_until(lambda: "start_waits" in node.log(), 30, node.log)
     assert [alarm["code"] for alarm in node.status()["alarms"]] == ["store_damaged"]
-    node.kill()
+    node.kill(mid_flight=True)
     for name in ("store", "store.journal"):
         shutil.rmtree(data / name)
 

@@ -59,7 +59,7 @@ def test_a_message_for_many_offline_devices_counts_once(broker):
         subscriber(node, name, "firmware").disconnect()
     sent = publish(node, "firmware", 10, 200_000)
     assert dropped(node) == 0
-    node.kill()
+    node.kill(mid_flight=True)
     node.start()
     for name in devices:
         expect_all(node, name, sent)

@@ -75,7 +75,7 @@ def retire(relay, preload, step):
         assert relay.process.wait() == -9, relay.log()
         relay.process = None
     else:
-        relay.kill()
+        relay.kill(mid_flight=True)
     return killed, trace
 
 
@@ -92,7 +92,7 @@ def test_kill_after_every_system_call_of_a_retirement(net, preload, full, rng):
             far.stop()
         producer.send(LINES)
         assert len(segments(relay)) > 2
-        relay.kill()
+        relay.kill(mid_flight=True)
         far.start()
         killed, trace = retire(relay, preload, step)
         ends = 0 if killed else ends + 1

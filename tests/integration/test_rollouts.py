@@ -35,7 +35,7 @@ def test_a_good_plan_reaches_all_and_a_wrong_address_stops_at_the_first(shops):
     first = shops.wait_phases("reverted", "pending", "pending")
     assert "connection refused" in first["detail"]
     wait_alarm(next(one for one in gateways if one.name == first["name"]), "fleet_plan_failed", "reverted")
-    manager.kill()
+    manager.kill(mid_flight=True)
     wait_alarm(manager.start(), "rollout_stopped", first["name"])
     shops.write(*gateways)
     shops.check_delivered()
@@ -89,7 +89,7 @@ def test_an_interrupted_change_is_taken_back_and_tried_three_times(shops, whole_
         shops.write(gateway)
         shops.kill_agent("shop-1")
         if whole_machine:
-            gateway.kill()
+            gateway.kill(mid_flight=True)
             assert site_of(gateway.start()) == "shop-1"
         shops.start_agent(gateway)
     assert "3 attempts" in shops.wait_phases("refused")["detail"]
@@ -215,7 +215,7 @@ def test_managers_give_no_place_twice_and_keep_a_stop_over_the_loss_of_their_quo
     cluster.start()
     shops.wait_phases("reverted", "pending", "pending")
     for node in cluster:
-        node.kill()
+        node.kill(mid_flight=True)
     for node in cluster.start():
         wait_alarm(node, "rollout_stopped", "reverted")
     holds_for(lambda: shops.phases() == ["pending", "pending", "reverted"], 3)

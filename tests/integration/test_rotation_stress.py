@@ -149,7 +149,7 @@ def test_whatever_a_producer_does_each_line_arrives_once(net, rng, full, kills):
     for n in range(kills):
         time.sleep(max(0.0, begun + (n + 1) * seconds / (kills + 1) - time.monotonic()))
         if edge.running():
-            edge.kill()
+            edge.kill(mid_flight=True)
             time.sleep(rng.choice([0, 0.2]))
         edge.start()
     for foe in foes:

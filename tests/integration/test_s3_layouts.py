@@ -94,7 +94,7 @@ def test_an_unanswered_upload_keeps_its_key_when_the_layout_changes(fake_s3):
     node = fake_s3.writer().start()
     append(node.source_dir / "clicks/1.log", "a\n")
     wait_until(lambda: fake_s3.server.objects)
-    node.kill()
+    node.kill(mid_flight=True)
     fake_s3.server.responds = lambda *_: True
     wait_total(switch(node, "sql"), "delivered", 1)
     upload(node, "b")

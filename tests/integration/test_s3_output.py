@@ -31,7 +31,7 @@ def crash_during_upload(fake_s3, node, line, stored=True):
     server.before = lambda *_: None if stored else error(500, "InternalError")
     append(node.source_dir / "clicks/1.log", line + "\n")
     wait_until(lambda: len(server.requests) > before + 1)
-    node.kill()
+    node.kill(mid_flight=True)
     server.before, server.responds = usual
 
 
@@ -168,7 +168,7 @@ def test_a_crash_within_a_batch_of_many_categories_repeats_none(fake_s3, net):
     server.responds = lambda *_: len(server.objects) < 12
     net.start()
     wait_until(lambda: len(server.objects) >= 12)
-    dc.kill()
+    dc.kill(mid_flight=True)
     server.responds = lambda *_: True
     wait_total(dc.start(), "delivered", 30)
     assert sorted(payloads(fake_s3.text())) == list(range(30))

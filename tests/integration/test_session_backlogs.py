@@ -53,7 +53,7 @@ def test_a_member_with_a_new_client_id_takes_the_backlog(nodes, clean):
     for n, node in enumerate(nodes):
         subscriber(node, f"old{n}", GROUP).disconnect()
     publish_all(nodes[0], 5000)
-    nodes[0].kill()
+    nodes[0].kill(mid_flight=True)
     nodes[0].start()
     assert sorted(drain(subscriber(nodes[1], "new", GROUP, clean), 5000)) == list(range(1, 5001))
 

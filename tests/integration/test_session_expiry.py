@@ -70,7 +70,7 @@ def test_the_downtime_of_a_cluster_does_not_count_at_a_failover(make_cluster):
     subscriber(a, **VERSION_5).disconnect()
     publish_all(a, 20)
     for node in cluster:
-        node.kill()
+        node.kill(mid_flight=True)
     for node in (b, c):
         node.launch(**shifted_clock("+3h"))
     for node in (b, c):
@@ -86,7 +86,7 @@ def test_the_longest_absent_session_makes_room_with_an_alarm(net):
     for name in ("first", "second", "third"):
         subscriber(node, name).disconnect()
     publish_all(node, 20)
-    node.kill()
+    node.kill(mid_flight=True)
     newcomers = [subscriber(node.start(), "new-0"), subscriber(node, "new-1")]
     wait_until(lambda: drops(node) == [("session_evicted", "session first", 20)], 20, lambda: str(drops(node)))
     wait_until(lambda: "mqtt_session_evicted" in alarm_codes(node), 20)

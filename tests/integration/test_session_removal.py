@@ -15,5 +15,5 @@ def test_a_removed_session_does_not_return_after_a_crash_on_a_slow_disk(net, dis
         client.close()  # its record occupies the disk
     done = node.command("clients", "remove", "a", "-c", str(node.config_path))
     assert "removed 1 session" in done.stdout, done.stderr
-    node.kill()
+    node.kill(mid_flight=True)
     assert node.start().status()["mqtt"]["sessions"] == 1

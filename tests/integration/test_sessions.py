@@ -18,7 +18,7 @@ def broker(net, **keys):
 
 
 def again(node):
-    node.kill()
+    node.kill(mid_flight=True)
     return node.start()
 
 
@@ -103,7 +103,7 @@ def test_retained_survive_and_expired_do_not(net, durability):
     p.expect("puback", id=101)
     if durability == "lazy":
         settled(node)
-    node.kill()
+    node.kill(mid_flight=True)
     wait_until(lambda: time.monotonic() > expires, 5)
     node.start()
     s = Session(node.mqtt_port, "s", clean=True)
@@ -156,7 +156,7 @@ def test_qos_2_over_kills_arrives_once(net, rng):
     kills = 0
     while todo or current:
         if rng.random() < 0.05 and kills < 12:
-            node.kill()
+            node.kill(mid_flight=True)
             node.start()
             kills += 1
             p = s = None
@@ -216,7 +216,7 @@ def test_newest_state_file_of_zeros(net):
         p.send_publish(f"r/{n}", str(n), 1, n, retain=True)
         p.expect("puback", id=n)
     publish_all(node, 100, name="q")
-    node.kill()
+    node.kill(mid_flight=True)
     damaged = newest_state_file(node)
     damaged.write_bytes(bytes(damaged.stat().st_size))
     node.start(seconds=5)
@@ -241,7 +241,7 @@ def test_newest_state_file_cut_anywhere(net, rng):
     for _ in range(4):
         publish_all(node, 100)
         queued += 100
-        node.kill()
+        node.kill(mid_flight=True)
         cut = newest_state_file(node)
         with cut.open("r+b") as file:
             file.truncate(rng.randrange(cut.stat().st_size + 1))

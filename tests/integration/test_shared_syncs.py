@@ -100,7 +100,7 @@ def test_retained_messages_for_an_offline_session_share_their_syncs(net):
     with Trace(node) as trace:
         seconds = devices.publish(MESSAGES)
     check_budget(trace, seconds)
-    node.kill()
+    node.kill(mid_flight=True)
     back = Session(node.start().mqtt_port, "away")
     assert sorted(back.message().payload for _ in devices.sent) == devices.sent
 

@@ -111,7 +111,7 @@ def test_a_will_waits_in_its_route_if_the_link_is_down_at_the_stop(shops):
 def test_a_clean_subscriber_gets_the_messages_that_came_before_its_return(shops, killed, name, next_name, count):
     dc = shops.datacenter(broker=WORKERS)
     wait_recorded(dc, lambda: clean_client(shops, dc, name, "shops/#"))
-    dc.kill() if killed else dc.stop()
+    dc.kill(mid_flight=True) if killed else dc.stop()
     sent = [b"%d" % number for number in range(count)]
     publisher = clean_client(shops, shops.gateway(dc.start(), subscribe=()))
     publish_all(publisher, sent)
@@ -154,7 +154,7 @@ def test_kept_messages_survive_the_next_crash_and_are_not_repeated(shops):
     publish_all(publisher, NUMBERS)
     expect(clean_client(shops, dc.start(), "early", "shops/#"), *NUMBERS)
     dc.stop()
-    dc.start().kill()
+    dc.start().kill(mid_flight=True)
     wait_number(dc.start(), "link_messages_kept", len(NUMBERS))
     early, late = (clean_client(shops, dc, name, "shops/#") for name in ("early", "late"))
     publisher.publish("shops/shop-1/end", b"end", 1)

@@ -71,7 +71,7 @@ class Lines:
 
 # Each fault is a generator: it begins before `yield` and ends behind it.
 def kill(node):
-    node.kill()
+    node.kill(mid_flight=True)
     yield
     node.launch()  # the next kill may hit the recovery
 
@@ -83,7 +83,7 @@ def stop(node):
 
 
 def freeze(node):
-    node.freeze()
+    node.freeze(mid_flight=True)
     yield
     node.thaw()
 

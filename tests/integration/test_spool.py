@@ -254,7 +254,7 @@ def test_dead_letters_are_retried_on_a_running_node_exactly_once(net):
     done = once_old(edge, "retry", letters[1]["id"])
     assert done.returncode == 0 and "requeued 1 dead letter (1 event)" in done.stdout, done
     assert "no dead letter with id " + letters[1]["id"] in dead_letters(edge, "retry", letters[1]["id"]).stderr
-    edge.kill()
+    edge.kill(mid_flight=True)
     edge.start()
     far.start()
     wait_until(lambda: readers.lines(far.events_dir, "surplus"), 20)

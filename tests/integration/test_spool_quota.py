@@ -30,7 +30,7 @@ def test_s5_drop_oldest_gives_up_one_contiguous_range_and_says_so(net, full):
     edge.start()
     fed(edge, count // 2)
     wait_until(lambda: relay.route("all")["in"] >= count // 4, 60, relay.status)
-    relay.kill()
+    relay.kill(mid_flight=True)
     relay.start()
     relay.balanced()
     fed_again = count - count // 2
@@ -46,7 +46,7 @@ def test_s5_drop_oldest_gives_up_one_contiguous_range_and_says_so(net, full):
     # Within a second all counters are on disk; lines that a crash reverts before are counted again.
     time.sleep(1.5)
     dropped = relay.route("all")["dropped"]
-    relay.kill()
+    relay.kill(mid_flight=True)
     relay.start()
     relay.balanced()
     assert relay.route("all")["dropped"] == dropped
@@ -79,7 +79,7 @@ def test_drop_newest_keeps_what_came_first(net):
     row = relay.route("all")
     assert row["queued_bytes"] <= 1 * MIB and row["queued"] > 0, row
     time.sleep(1.5)
-    relay.kill()
+    relay.kill(mid_flight=True)
     relay.start()
     far.start()
     wait_until(lambda: relay.route("all")["queued"] == 0, 60, relay.status)

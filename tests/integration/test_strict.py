@@ -24,7 +24,7 @@ def vanish(net, rng, dedup, runs, batches):
     most = 0
     for _ in range(runs):
         victim = rng.choice(far)
-        victim.freeze()
+        victim.freeze(mid_flight=True)
         until = time.monotonic() + 1.5
         while time.monotonic() < until and most < batches:
             most = max(most, in_flight(edge, victim))
@@ -32,7 +32,7 @@ def vanish(net, rng, dedup, runs, batches):
         if rng.random() < 0.3:
             victim.thaw()
             time.sleep(rng.uniform(0, 0.05))
-        victim.kill()
+        victim.kill(mid_flight=True)
         time.sleep(rng.uniform(0, 0.8))
         victim.launch()
         victim.wait_ready()
@@ -76,7 +76,7 @@ def test_an_owner_that_is_away_is_waited_for_and_the_rest_goes_on(net, rng):
     producer = writers.Producer(edge.source_dir / CATEGORY, 40_000, 10_000, rng)
     producer.start()
     time.sleep(0.5)
-    far[0].kill()
+    far[0].kill(mid_flight=True)
     written = producer.finish()
     wait_until(lambda: len(readers.lines(far[1].events_dir, CATEGORY)) > 30_000, 60, "the other one does not get the rest")
     far[0].launch()
@@ -103,7 +103,7 @@ def test_an_owner_that_will_never_come_back_is_given_up_by_hand(net, rng):
     producer = writers.Producer(edge.source_dir / CATEGORY, 20_000, 10_000, rng)
     producer.start()
     wait_until(lambda: any(row["owned_batches"] for row in edge.status()["upstreams"][0]["receivers"]), 20, edge.status)
-    gone.kill()
+    gone.kill(mid_flight=True)
     obstacle.unlink()
     other.start()
     written = producer.finish()

@@ -26,12 +26,12 @@ def wait_acknowledged(sender, target, count):
 
 
 def crash(node):
-    node.kill()
+    node.kill(mid_flight=True)
     node.start()
 
 
 def destroy(node):
-    node.kill()
+    node.kill(mid_flight=True)
     shutil.rmtree(node.data)
 
 
@@ -82,7 +82,7 @@ def test_acknowledged_messages_arrive_in_order_after_a_crash(net, qos):
     publisher = mqtt.Client(edge.mqtt_port)
     for number in range(20):
         publisher.publish("pay/1", b"%d" % number, qos)
-    edge.kill()
+    edge.kill(mid_flight=True)
     publisher.close()
     net.start()
     assert wait_lines(far, "pay", 20) == [str(number) for number in range(20)]
@@ -108,7 +108,7 @@ def test_one_datacenter_has_every_event_after_the_loss_of_the_other(net):
     write(fra)
     expect(sin, {"fra": 100})
     wait_acknowledged(fra, "other", 100)
-    sin.kill()
+    sin.kill(mid_flight=True)
     write(edge)
     expect(fra, {"fra": 100, "edge": 100})
     destroy(fra)

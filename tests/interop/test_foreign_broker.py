@@ -93,7 +93,7 @@ class ForeignBroker(unittest.TestCase):
         node.start()
 
         def kill(_):
-            node.kill()
+            node.kill(mid_flight=True)
             node.start()
 
         written = self.send_lines(node, 12, kill)
@@ -118,7 +118,7 @@ class ForeignBroker(unittest.TestCase):
                     self.mosquitto.kill()
                     # Mosquitto keeps no session over this, so the reader has to be there before the node returns. It may
                     # have subscribed more than once after an earlier kill.
-                    node.freeze()
+                    node.freeze(mid_flight=True)
                     before = subscriber.subscriptions()
                     self.mosquitto.start()
                     subscriber.wait_subscribed(before + 1)
@@ -147,7 +147,7 @@ class ForeignBroker(unittest.TestCase):
             subprocess.run(["mosquitto_pub", "-p", str(self.mosquitto.port), "-q", "2", "-t", "commands/a", "-l"],
                            input="".join(f"{p}\n" for p in payloads), text=True, check=True, timeout=patience(WAIT))
             written += payloads
-            node.kill()
+            node.kill(mid_flight=True)
             node.start()
 
         def received():
