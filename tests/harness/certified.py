@@ -32,4 +32,4 @@ def expect_dead_letter(node, reason):
 def expect_denied(node, topic):
     """Waits until the node keeps the messages of the topic."""
     wait_until(lambda: f"topic {topic}: denied" in alarms(node).get("upstream_refuses", ""), 60, node.status)
-    assert node.total("dead_lettered") == 0
+    assert node.total("dead_lettered") == 0  # once

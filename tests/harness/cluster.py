@@ -183,7 +183,7 @@ class Cluster:
                     and names <= {view["node"], *(peer["name"] for peer in view["peers"] if peer["state"] == "up")})
         wait_for_step(lambda: all(complete(node.view()) for node in nodes), 120,
                       lambda: "members:\n" + "\n".join(f"{node.membership()}\n{node.log()[-2000:]}" for node in nodes), step=0.25)
-        assert len({node.membership()["cluster_id"] for node in nodes}) == 1
+        assert len({node.membership()["cluster_id"] for node in nodes}) == 1  # once
         return self
 
     def wait_replicas(self):

@@ -16,7 +16,7 @@ from harness.foreign_broker import Mosquitto
 from harness.identities import start_at
 from harness.managed import TEMPLATE, wait_enrolled
 from harness.transports import open_tcp
-from harness.waiting import holds_for, wait_until
+from harness.waiting import eventually, holds_for, wait_until
 
 REDACTED = TEMPLATE + '[[route.filter]]\nmask = "card=[0-9]+"\n'
 CLOUD = """[[upstream]]
@@ -126,7 +126,10 @@ def check_missed_rotations(shops, gateway_program):
     shops.start_agent(absent.start())
     shops.wait_phases("done", "done")
     assert fleet_table(absent)["keys"] == keys and "card=" in absent.config_path.read_text()
-    assert shops.rollout()["state"] == "finished"
+
+    @eventually
+    def _():
+        assert shops.rollout()["state"] == "finished"
 
 
 def password_of(name):

@@ -219,7 +219,7 @@ class Gateway:
             for job in jobs:
                 job.send(20)
             wait_until(lambda before=before: self.node.status()["configuration"]["reloads"] > before, 60, "the reload", POLL / 5)
-            assert not (report := self.node.status()["configuration"]).get("error"), report
+            assert not (report := self.node.status()["configuration"]).get("error"), report  # once
         for job in jobs:
             job.send(20)
 

@@ -44,4 +44,4 @@ def reload(node, tables):
     node.tables = usual
     node.process.send_signal(signal.SIGHUP)
     wait_until(lambda: node.status()["configuration"]["reloads"] > before, 60, f"{node.name} reloads {tables}")
-    assert not node.status()["configuration"].get("error"), node.status()["configuration"]
+    assert not node.status()["configuration"].get("error"), node.status()["configuration"]  # once

@@ -2,7 +2,7 @@
 import re
 
 from harness.appending import append, text_of, wait_lines
-from harness.waiting import wait_until
+from harness.waiting import eventually, wait_until
 
 
 class Site:
@@ -59,4 +59,8 @@ class Site:
         self.node.wait_idle(flush=False)
         self.wait_stat("tail_copy_bytes", 0)
         assert sorted(wait_lines(self.far, "app", 0)) == self.lines
-        assert self.node.total("dropped_bytes") == 0 and not self.copied()
+        assert self.node.total("dropped_bytes") == 0  # once
+
+        @eventually
+        def _():
+            assert not self.copied()

@@ -15,7 +15,7 @@ from harness import mqtt as mqtt_client, wire
 from harness.access import SECONDS, clients_connected, gateway, hash_of, mqtt, passwd, pub, refused, subscribe  # noqa: F401
 from harness.client import Client, Session
 from harness.tokens import b64, es, hs, openssl, token
-from harness.waiting import patience, wait_until
+from harness.waiting import eventually, patience, wait_until
 
 
 def test_users_of_the_file_and_of_a_mosquitto_password_file(gateway, tmp_path):
@@ -68,7 +68,7 @@ def test_rules_decide_over_topics(gateway, subscribe, tmp_path):
     boss.wait("dev/dev/z 5")
     assert " 4" not in boss.text()
     wait_until(lambda: mqtt(node, "publish_denied") >= 3, SECONDS, node.status)  # QoS 0 has no answer
-    assert mqtt(node, "publish_denied") == 3
+    assert mqtt(node, "publish_denied") == 3  # once
     # Filters: wider than allowed, or with a denied part in them.
     for wanted in ("#", "+/dev/a", "plant/#", "plant/secret/x", "$SYS/#", "$share/g/plant/secret/x", "dev"):
         denied = subscribe(node, wanted, user="boss:p")
@@ -296,11 +296,14 @@ def test_bans_put_clients_out_and_end(gateway, subscribe):
     cli(node, "ban", "add", "network", "127.0.0.0/8", "--for", "2s")
     assert pub(node)[0] != 0
     wait_until(lambda: pub(node)[0] == 0, SECONDS, "the ban is over")
-    assert json.loads(cli(node, "ban", "list", "--json"))["data"] == []
+    assert json.loads(cli(node, "ban", "list", "--json"))["data"] == []  # once
     assert "no network" in cli(node, "ban", "add", "network", "x", code=2)
     assert cli(node, "ban", "add", "shoe", "x", code=2)
     assert "NOT_FOUND" in cli(node, "ban", "del", "client", "x", code=1)
-    assert mqtt(node, "banned") >= 3
+
+    @eventually
+    def _():
+        assert mqtt(node, "banned") >= 3
 
 
 def test_a_hash_is_made_without_a_node(program, gateway):

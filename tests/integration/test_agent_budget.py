@@ -258,4 +258,4 @@ def test_a_write_to_an_idle_log_that_is_deleted_at_once_raises_an_alarm(site):
     site.node.thaw()
     wait_until(lambda: len(site.node.status()["alarms"]) >= 2, 20, site.node.log)
     assert sorted((alarm["code"], alarm["about"]) for alarm in site.node.status()["alarms"]) == [
-        ("source_lines_missed", str(path)) for path in (site.log, rotated)]
+        ("source_lines_missed", str(path)) for path in (site.log, rotated)]  # once

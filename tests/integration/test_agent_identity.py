@@ -11,7 +11,7 @@ import pytest
 from harness.appending import alarms, append, text_of, wait_lines
 from harness.disks import needs_root, small_disk  # noqa: F401
 from harness.tailed_site import Site
-from harness.waiting import holds_for, wait_until
+from harness.waiting import eventually, holds_for, wait_until
 
 SCHEMES = {"logrotate": "{}.log.{age}.gz",
            "dateext": "{}.log-2027010{n}.gz",
@@ -203,8 +203,12 @@ def test_zeros_that_get_their_text_later_are_not_delivered(site):
 
 def check_alarm(site, archive):
     wait_until(lambda: "source_lines_missed" in alarms(site.node), 20, site.node.log)
-    assert [alarm["about"] for alarm in site.node.status()["alarms"] if alarm["code"] == "source_lines_missed"] == [str(archive)]
-    assert "lines may be lost" in site.node.command("audit", "-c", str(site.node.config_path)).stdout
+    assert [alarm["about"] for alarm in site.node.status()["alarms"] if alarm["code"] == "source_lines_missed"] == [
+        str(archive)]  # once
+
+    @eventually
+    def _():
+        assert "lines may be lost" in site.node.command("audit", "-c", str(site.node.config_path)).stdout
 
 
 @pytest.mark.parametrize("seen", [True, False], ids=["the known file", "a later one"])

@@ -98,4 +98,4 @@ def test_a_trusted_owner_permits_its_files_but_no_link(net, tmp_path, owner):
     assert reload(node) is None and wait_lines(node, "all", 1) == ["root.log"]
     wait_until(lambda: set(refused(node)) == {"a.log", "b.log"}, 20, node.status)
     node.wait_idle()
-    assert node.total("in") == 1
+    assert node.total("in") == 1  # once

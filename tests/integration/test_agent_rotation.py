@@ -226,7 +226,7 @@ def test_what_was_delivered_is_not_dropped_when_its_file_is_written_anew(net, lo
         writers.append_lines(log, "bcd"[turn], 0, 100 + (50 if longer else -50) * (turn + 1) // (1 if longer else 2))
         edge.thaw()
     wait_until(lambda: len(readers.lines_so_far(far.events_dir, "app")) == writers.appended[log], 30)
-    assert edge.route("all")["dropped_bytes"] == edge.status()["agent"]["dropped_bytes"] == 0
+    assert edge.route("all")["dropped_bytes"] == edge.status()["agent"]["dropped_bytes"] == 0  # once
     net.stop()
 
 
@@ -248,5 +248,5 @@ def test_what_arrived_before_the_agent_ended_is_not_dropped_with_its_file(net, e
     writers.append_lines(log, "last", 0, 1)
     wait_until(lambda: len(readers.lines_so_far(far.events_dir, "app")) == writers.appended[log], 30)
     wait_until(lambda: edge.route("all")["queued_bytes"] == 0, 30)
-    assert edge.route("all")["dropped_bytes"] == edge.status()["agent"]["dropped_bytes"] == 0
+    assert edge.route("all")["dropped_bytes"] == edge.status()["agent"]["dropped_bytes"] == 0  # once
     net.stop()

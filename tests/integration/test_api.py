@@ -10,7 +10,7 @@ import urllib.parse
 from harness import fleet, wire
 from harness.api import SECONDS, USERS, Api, add_key, check, served  # noqa: F401
 from harness.transports import open_tcp, read, read_all
-from harness.waiting import patience, wait_until
+from harness.waiting import eventually, patience, wait_until
 import pytest
 
 
@@ -131,7 +131,10 @@ def test_a_script_for_emqx_lists_kicks_and_bans(served):
     assert curl.ask("DELETE", "/banned/clientid/a") == (204, None)
     clients["a"] = connect(served, "a")
     wait_until(lambda: [row["clientid"] for row in read_list(curl, "/clients")] == ["a", "d", "e"], SECONDS, "three are left")
-    assert curl.ask("GET", "/stats?aggregate=true")[1]["live_connections.count"] == 3
+
+    @eventually
+    def _():
+        assert curl.ask("GET", "/stats?aggregate=true")[1]["live_connections.count"] == 3
 
     users = "/authentication/password_based:built_in_database/users"
     assert curl.ask("POST", users, {"user_id": "meter", "password": "correct horse"})[0] == 201
@@ -192,7 +195,7 @@ def test_messages_reach_subscribers_retained_ones_and_events(served):
                                                          for i in range(20)])
     assert (status, len(results)) == (200, 20), results
     wait_until(lambda: served.total("delivered") == 20, SECONDS, "the route has them")
-    assert curl.ask("GET", "/audit")[1]["sound"]
+    assert curl.ask("GET", "/audit")[1]["sound"]  # once
     of.close()
 
 

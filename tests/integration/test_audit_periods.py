@@ -61,7 +61,7 @@ def test_the_queue_of_a_renamed_route_is_not_missing(net):
     deliver(edge, 5)
     row = has_row([dc], state="on_the_way", taken=135, arrived=105, on_the_way=30)
     wait_until(lambda: audit([dc])["data"][0]["compared_at"] >= row["tally_at"], 30)
-    assert audit([dc])["missing"] == 0
+    assert audit([dc])["missing"] == 0  # once
     reload(relay, relay.tables)
     has_row([dc], state="complete", arrived=135)
 

@@ -307,7 +307,7 @@ def test_mutual_tls(net):
     peer.send(link.hello())
     assert peer.ended()
     far.wait_log(r"(?i)tls")
-    assert edge.status()
+    assert edge.status()  # once
     net.stop()
 
 
@@ -326,7 +326,7 @@ def test_a_certificate_of_another_ca(net):
     misled.wait_log(r"(?i)certificate|tls|x509")
     for edge in (stranger, misled):
         wait_until(lambda edge=edge: edge.status()["upstreams"][0]["receivers"][0]["last_error"], 10)
-        assert edge.route("all")["delivered"] == 0 and edge.running()
+        assert edge.route("all")["delivered"] == 0 and edge.running()  # once
     readers.check_once([readers.lines(far.events_dir, "clicks")], {"honest": 10})
     net.stop()
 
@@ -339,7 +339,7 @@ def test_a_name_that_is_not_the_certificates_is_refused(net):
     net.start()
     writers.append_lines(liar.source_dir / "clicks/1.log", "s", 0, 10)
     wait_until(lambda: liar.status()["upstreams"][0]["receivers"][0]["last_error"], 10)
-    assert far.total("in") == 0 and liar.route("all")["delivered"] == 0
+    assert far.total("in") == 0 and liar.route("all")["delivered"] == 0  # once
     net.stop()
 
 

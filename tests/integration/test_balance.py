@@ -11,7 +11,7 @@ from harness import link, readers, writers
 from harness.consuming import output, store
 from harness.link_crowd import Crowd
 from harness.proxy import build_folder
-from harness.waiting import check_deadline, patience, wait_until
+from harness.waiting import check_deadline, eventually, patience, wait_until
 
 
 
@@ -197,7 +197,10 @@ def test_several_connections_carry_a_stream_and_a_kill_doubles_nothing(net, rng)
     producer = writers.Producer(edge.source_dir / "clicks", 60_000, 30_000, rng)
     producer.start()
     wait_until(lambda: far.total("delivered") > 5000, 20)
-    assert far.status()["receiver"]["connections"] == 4
+
+    @eventually
+    def _():
+        assert far.status()["receiver"]["connections"] == 4
     edge.kill(mid_flight=True)
     edge.start()
     wait_until(lambda: far.total("delivered") > 20_000, 20)

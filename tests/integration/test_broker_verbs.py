@@ -40,7 +40,7 @@ def test_clients_are_shown_and_disconnected(node):
     client.paho.reconnect_delay_set(60, 60)
     assert cli(node, "clients", "kick", "meter/7") == "disconnected meter/7\n"
     wait_until(lambda: not rows(node, "clients", "list")[0]["connected"], 20, node.status)
-    assert rows(node, "subscriptions", "list", "--client", "meter/7"), "the session stays"
+    assert rows(node, "subscriptions", "list", "--client", "meter/7"), "the session stays"  # once
     cli(node, "clients", "kick", "other", code=1)
     cli(node, "clients", "rm", "meter/7")
     assert rows(node, "clients", "list") == []

@@ -42,7 +42,7 @@ def test_sessions_and_events_survive_a_jump_of_the_clock(net, clock):
         wait_until(lambda total=total: far.total("delivered") == total, 20, far.status)
     far.stop()
     far.launch(**clock.environment).wait_ready()
-    assert far.status()["mqtt"]["sessions"] == 1
+    assert far.status()["mqtt"]["sessions"] == 1  # once
     session = Session(far.mqtt_port, "meter", clean=False)
     received = [session.expect("publish").payload for _ in range(4)]
     assert received == [b"0", b"1", b"2", b"3"]
@@ -117,6 +117,6 @@ def test_a_node_in_1970_verifies_its_peer(net, clock, program, tmp_path, role, c
     writers.append_lines(edge.source_dir / "clicks/a.log", "s", 0, 10)
     if refusal:
         node.wait_log(refusal, 60)
-        assert far.total("in") == 0
+        assert far.total("in") == 0  # once
     else:
         wait_until(lambda: far.total("delivered") == 10, 60, node.log)

@@ -54,7 +54,7 @@ def test_lists_and_numbers_are_merged_and_clients_are_found_on_any_node(make_clu
     viewer = Api(a.ports["api"], add_key(a, "monitor", "viewer"))
     wait_value(lambda: viewer.ask("GET", "/api/v5/status?node=c")[1], lambda got: got.get("node") == "c")
     assert viewer.ask("DELETE", "/api/v5/clients/c%2601?node=b")[0] == 403
-    assert Api(a.ports["api"]).ask("GET", "/api/v5/status?node=b")[0] == 401
+    assert Api(a.ports["api"]).ask("GET", "/api/v5/status?node=b")[0] == 401  # once
     for paths in (viewer.get("/api-docs")["paths"], viewer.get("/api-docs/full")["paths"]):
         for path in ("/clients", "/topics", "/stats", "/nodes", "/status", "/cluster", "/cluster/members", "/dashboard/overview"):
             content = paths["/api/v5" + path]["get"]["responses"]["2XX"]["content"]

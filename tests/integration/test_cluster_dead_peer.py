@@ -49,7 +49,7 @@ def test_local_traffic_continues_when_kept_messages_and_spool_are_full(make_clus
         wait_status(lambda: any(row["reason"] == "peer_session_ended" for row in a.status()["drops"]), a.status)
         wait_status(lambda: "cluster_spool_orphaned" not in alarms(a), a.status)
     wait_status(lambda: a.view()["kept_bytes"] == 0 and not {"cluster_kept_full", "cluster_peer_down"} & set(alarms(a)), a.status)
-    assert "cluster_messages_dropped" in alarms(a)
+    assert "cluster_messages_dropped" in alarms(a)  # once
     # A recovery starts a second etcd, whose preallocated log fills this disk for a moment. The node refuses messages then.
     wait_status(lambda: free_bytes(a.data) > 100 * MIB and a.view()["ready"] and "disk_full" not in alarms(a), a.status)
     later = device(a, "later", ["after"]).wait_idle().publish("after", [0], 1)

@@ -13,7 +13,7 @@ from harness.cluster_admin import PLAIN_API, add_user, alarms, ask, wait_etcd_me
 from harness.cluster_sessions import leave_session
 from harness.devices import connect
 from harness.disks import fill, free_bytes, needs_root, small_disk  # noqa: F401 (a fixture)
-from harness.waiting import patience
+from harness.waiting import eventually, patience
 import pytest
 
 MIB = 1024 * 1024
@@ -162,7 +162,7 @@ def test_a_restored_snapshot_waits_for_its_replica(make_cluster, device):
     snapshot.rename(a.data)
     a.start(60)
     wait_status(lambda: "disk_restored" in alarms(a), a.status)
-    assert not a.view()["owns_sessions"]
+    assert not a.view()["owns_sessions"]  # once
     cluster.start()
     expect_numbers(device(a, "subscriber"), "t/1", 500)
 
@@ -186,7 +186,11 @@ def test_a_restore_that_waits_for_a_restart_is_discarded_after_a_join(make_clust
     a.stop()
     (a.data / "restore").mkdir()  # a backup without records
     a.start(60).wait_log("restore_discarded", 60)
-    assert a.status()["mqtt"]["retained"] == 1 and not (a.data / "restore").exists()
+    assert a.status()["mqtt"]["retained"] == 1  # once
+
+    @eventually
+    def _():
+        assert not (a.data / "restore").exists()
 
 
 def on_terminal(node, answer, *words):

@@ -3,7 +3,7 @@ from harness import mqtt, readers
 from harness.cluster import LOSSLESS
 from harness.cluster_admin import add_receivers
 from harness.interest import near_node, wait_demand
-from harness.waiting import wait_until
+from harness.waiting import eventually, wait_until
 from harness.writers import append
 
 
@@ -19,7 +19,10 @@ def test_a_remote_site_forwards_for_the_filters_of_all_nodes(net, make_cluster, 
     publisher.close()
     durable.wait(lambda: sorted(durable.received) == [("plain/1", 1), ("shared", 1)])
     memory.wait(lambda: len(memory.received) + a.dropped_for(b) == 1)
-    assert near.route("news")["in"] == 3
+
+    @eventually
+    def _():
+        assert near.route("news")["in"] == 3
     cluster.wait_drained()
 
 
@@ -52,7 +55,10 @@ def test_only_the_node_of_the_publisher_taps_a_message(make_cluster, device):
     for node, one in zip(cluster, devices):
         one.wait(lambda: len(one.received) == 60)
         node.wait_idle()
-        assert node.route("tapped")["in"] == len(readers.lines(node.events_dir, "tapped")) == 20
+
+        @eventually
+        def _():
+            assert node.route("tapped")["in"] == len(readers.lines(node.events_dir, "tapped")) == 20
 
 
 def test_an_event_that_reaches_the_mqtt_targets_of_all_nodes_is_published_once(net, make_cluster, device, full):

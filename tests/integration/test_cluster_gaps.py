@@ -1,6 +1,7 @@
 """A connected subscriber with QoS 1 or 2 gets the messages of other nodes, or is disconnected. All timers have their defaults."""
 from harness.cluster import PATIENT, wait_status
 from harness.devices import UNSPECIFIED, connect
+from harness.waiting import eventually
 import pytest
 
 
@@ -85,7 +86,11 @@ def test_a_full_queue_for_a_node_disconnects_its_subscriber(make_cluster, device
     flooded.drop()
     b.thaw()
     wait_gap(subscriber)
-    assert not subscriber.received and drops(a)["peer_queue_full"]
+    assert not subscriber.received
+
+    @eventually
+    def _():
+        assert drops(a)["peer_queue_full"]
 
 
 def test_an_orderly_restart_of_a_node_disconnects_no_subscriber_of_another(make_cluster, device):

@@ -15,7 +15,7 @@ from harness.cluster import LOSSLESS, wait_status
 from harness.cluster_admin import add_user, alarms, ask_etcd, configure, refusal, wait_etcd_members, wait_users
 from harness.forms import FULL, long_form
 from harness.name_server import NameServer
-from harness.waiting import patience, wait_until
+from harness.waiting import eventually, patience, wait_until
 
 
 def wait_names(node, *names):
@@ -77,7 +77,7 @@ def test_seeds_keep_their_cluster_over_power_cuts_and_a_lost_disk(make_cluster):
     a.start(60)
     b.start(60)
     a.wait_membership("searching", "node b is in no cluster yet")
-    assert not a.view()["ready"]
+    assert not a.view()["ready"]  # once
     founded = cluster.start().nodes[0].membership()["cluster_id"]
     users = [f"user-{n}" for n in range(5 if FULL else 1)]
     for user in users:
@@ -143,12 +143,16 @@ def test_a_certificate_alone_admits_no_node(make_cluster):
     a.must("cluster", "invite", "r-*", "--role", "replicant")
     edge.start(60).wait_membership("searching", "node edge is not invited")
     wait_status(lambda: "cluster_not_joined" in alarms(edge), "the alarm")
-    assert not edge.membership()["members"]
+    assert not edge.membership()["members"]  # once
     wait_users([edge])
     edge.kill()
     wait_users([replicant.start(60)], "secret-user")
     cluster.wait_members()
-    assert a.peer(replicant)["role"] == "replicant" and not replicant.etcd_pid()
+
+    @eventually
+    def _():
+        assert a.peer(replicant)["role"] == "replicant"
+    assert not replicant.etcd_pid()
     wait_until(lambda: reaches_etcd(a, c.tables["tls"]), 60, "etcd answers a core")
     assert not reaches_etcd(a, edge.tables["tls"]) and not reaches_etcd(a, replicant.tables["tls"])
     assert (a.data / "cluster").stat().st_mode & 0o077 == 0

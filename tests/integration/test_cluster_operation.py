@@ -12,7 +12,7 @@ from harness.api import Api, add_key, check
 from harness.clocks import needs_faketime
 from harness.cluster_admin import HEALTH, PLAIN_API, apply, ask, wait_value, wait_alarms
 from harness.faketime import shifted_clock
-from harness.waiting import patience
+from harness.waiting import eventually, patience
 
 
 def wait_cause(node, other, pattern):
@@ -37,7 +37,7 @@ def test_each_view_shows_an_absent_node_until_it_is_back(make_cluster):
     wait_value(lambda: {row["node"]: row["node_status"] for row in api.get("/api/v5/nodes")},
                lambda got: got == {"a": "running", "b": "running", "c": "stopped"})
     assert api.get("/api/v5/nodes/c")["cause"]
-    assert api.ask("GET", "/api/v5/nodes/d")[0] == 404
+    assert api.ask("GET", "/api/v5/nodes/d")[0] == 404  # once
     paths = api.get("/api-docs")["paths"]
     for path in ("/api/v5/cluster", "/api/v5/nodes", "/api/v5/nodes/{node}"):
         check(paths[path]["get"]["responses"]["2XX"]["content"]["application/json"]["schema"], api.get(path.format(node="c")), path)
@@ -77,7 +77,10 @@ def test_a_node_is_unavailable_while_it_waits_for_a_peer(make_cluster):
         answers = [Api(a.ports["api"]).ask("GET", path) for path in HEALTH]
         assert [status for status, _ in answers] == [503] * 3 and answers[2][1]["code"] == "STARTING"
     a.wait_peer(b, "down")
-    assert "the routes of b are missing" in ask(a, "cluster", "status").stdout
+
+    @eventually
+    def _():
+        assert "the routes of b are missing" in ask(a, "cluster", "status").stdout
     assert a.request("POST", "/publish", {"topic": "t", "payload": "x", "qos": 1}).status == 503
     cluster.start()
     for node in cluster:

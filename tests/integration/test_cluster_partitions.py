@@ -63,7 +63,8 @@ def test_a_partition_heals_without_loss_and_disconnects_only_duplicate_client_id
         old.wait(lambda: old.numbers(f"old/{name}") == list(range(50)))
         new.wait(lambda: new.numbers(f"new/{name}") == [0])
     wait_until(lambda: len(memory.received) + a.dropped_for(b) == 50 or memory.connections[0].lost, 20, lambda: (memory.received, a.peer(b)))
-    assert [alarm["about"] for alarm in cluster_alarms(a) if alarm["code"] == DROPPED] == ["node b"] * bool(a.dropped_for(b))
+    assert [alarm["about"] for alarm in cluster_alarms(a) if alarm["code"] == DROPPED] == (
+        ["node b"] * bool(a.dropped_for(b)))  # once
     a.request("POST", f"/alarms/{DROPPED}/resolve")
     for node in cluster:
         wait_until(lambda: retained_at(node) == {"kept/b_later": 2, "kept/a_later": 4}, 20, lambda: retained_at(node))

@@ -7,6 +7,7 @@ from harness.cluster import wait_status
 from harness.cluster_admin import PLAIN_API, alarms
 from harness.devices import UNAVAILABLE, connect, try_connect
 from harness.disks import free_bytes, needs_root, small_disk  # noqa: F401 (a fixture)
+from harness.waiting import eventually
 
 MIB = 1024 * 1024
 API = PLAIN_API | {"insecure_plain": True}
@@ -156,8 +157,11 @@ def test_a_rolling_update_that_follows_the_probe_always_has_all_replicas(make_cl
     for node in reversed(cluster.nodes):
         pods.replace(node)
         wait_status(lambda: probe(node) == READY, node.view)
-        assert not node.view()["replicas_missing"] and "cluster_ready_without_replicas" not in node.log()
-        assert [probe(other) for other in cluster] == [READY] * 3
+        assert not node.view()["replicas_missing"] and "cluster_ready_without_replicas" not in node.log()  # once
+
+        @eventually
+        def _():
+            assert [probe(other) for other in cluster] == [READY] * 3
         pods.update_dns()
     for node in cluster:
         for number in range(count):

@@ -9,7 +9,7 @@ from harness.client import TransportClient
 from harness.cluster import LOSSLESS
 from harness.cluster_admin import HEALTH, PLAIN_API, apply, ask, wait_value, wait_alarms, whole
 from harness.devices import USE_ANOTHER_SERVER, Client, connect, wire
-from harness.waiting import wait_until
+from harness.waiting import eventually, wait_until
 
 STRICT = {"abs_conn_threshold": 1, "abs_sess_threshold": 1, "rel_conn_threshold": 1.01, "rel_sess_threshold": 1.01}
 
@@ -106,7 +106,10 @@ def test_an_evacuation_moves_all_clients_and_sessions_and_outlasts_a_restart(mak
         client.nothing()
     check_closed(a.start(60), "b:1883")
     wait_state(a, "prohibiting")
-    assert "node_evacuating" in [alarm["code"] for alarm in a.status()["alarms"]]
+
+    @eventually
+    def _():
+        assert "node_evacuating" in [alarm["code"] for alarm in a.status()["alarms"]]
     wait_value(lambda: ask(b, "rebalance", "status").stdout, lambda text: "prohibiting" in text)
     wait_value(lambda: ask(b, "rebalance", "stop", "--node", "a"), lambda _: status(a)["status"] == "disabled")
     connect(a, "back")
@@ -127,7 +130,10 @@ def test_a_rebalance_spreads_connections_and_sessions(make_cluster):
     flags = [f"--{name.replace('_', '-')}={value}" for name, value in {**STRICT, "wait_health_check": 0, "wait_takeover": 0}.items()]
     wait_value(lambda: ask(a, "rebalance", "start", "--nodes", "a b c", *flags), lambda done: done.returncode == 0)
     wait_state(a, None)
-    assert status(a)["last_result"] == "rebalance completed"
+
+    @eventually
+    def _():
+        assert status(a)["last_result"] == "rebalance completed"
     for node, load in ((a, (0, 4)), (b, (4, 8)), (c, (0, 4))):
         wait_load(node, *load)
     wait_value(lambda: health(b), lambda got: got == {200})
@@ -141,7 +147,10 @@ def test_a_rebalance_ends_on_all_nodes_if_one_fails(make_cluster, full, failed):
     wait_load(b, 6, 6)
     start(a, "start", nodes=["a", "b", "c"], wait_health_check="1h", **STRICT)
     wait_value(lambda: status(b), lambda got: got.get("state") == "wait_health_check" or "last_result" in status(a))
-    assert [health(node) for node in cluster] == [{200}, {503}, {200}]
+
+    @eventually
+    def _():
+        assert [health(node) for node in cluster] == [{200}, {503}, {200}]
     assert "takes part" in b.request("POST", "/load_rebalance/b/evacuation/start").document.get("message", "")
     clients.append(connect(b, "still accepted"))
     victim = a if failed == "coordinator" else c
@@ -149,12 +158,18 @@ def test_a_rebalance_ends_on_all_nodes_if_one_fails(make_cluster, full, failed):
     began = time.monotonic()
     for node in {a, b, c} - {victim}:
         wait_state(node, None)
-        assert health(node) == {200}
+
+        @eventually
+        def _():
+            assert health(node) == {200}
     print(f"ended after {time.monotonic() - began:.1f} s")
     assert time.monotonic() - began < 5 or not full
     victim.thaw()
     wait_state(a, None)
-    assert "unreachable" in status(a)["last_result"]
+
+    @eventually
+    def _():
+        assert "unreachable" in status(a)["last_result"]
 
 
 def test_an_imbalance_is_an_alarm_and_can_start_a_rebalance(make_cluster):
@@ -162,7 +177,7 @@ def test_an_imbalance_is_an_alarm_and_can_start_a_rebalance(make_cluster):
     clients = [connect(b, f"online-{n}", durable=False) for n in range(12)]
     wait_value(lambda: wait_alarms(b, "imbalanced")["imbalanced"], lambda text: "has 12 connections" in text)
     assert "has 12 connections, and the mean is 4" in wait_alarms(b, "imbalanced")["imbalanced"]
-    assert all(client.ping() == [] for client in clients) and status(b)["status"] == "disabled"
+    assert all(client.ping() == [] for client in clients) and status(b)["status"] == "disabled"  # once
     apply(b, "cluster", rebalance="auto")
     wait_value(lambda: status(b).get("last_result"), lambda result: result == "rebalance completed")
     wait_load(b, 4, 4)

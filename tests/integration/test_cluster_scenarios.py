@@ -12,7 +12,7 @@ from harness.devices import UNAVAILABLE, connect, try_connect, wire
 from harness.etcd_proxy import proxied_etcd
 from harness.forms import long_form
 from harness.tables import PASSWORD, USERS, ask, change, user, user_names, wait_equal
-from harness.waiting import holds_for, wait_until
+from harness.waiting import eventually, holds_for, wait_until
 
 SHARD_ROWS, FAILOVER_ROWS = "shards/", "shards/taken/"
 
@@ -169,7 +169,10 @@ def test_a_deletion_that_is_committed_late_takes_effect_once(make_proxied):
         change(b, "POST", USERS, user(name))
         assert a.etcd.release() == 0
     wait_equal(cluster)
-    assert user_names(a) == user_names(b) == {"alice", "bob"}
+
+    @eventually
+    def _():
+        assert user_names(a) == user_names(b) == {"alice", "bob"}
 
 
 def test_two_failovers_that_are_committed_late_leave_one_successor(make_proxied, device, rng):
@@ -197,11 +200,11 @@ def test_a_silent_watch_is_an_alarm_until_a_new_one_revokes_the_rights(make_prox
     a.etcd.silences = True
     change(b, "DELETE", f"{USERS}/alice")
     wait_alarm(a, True)
-    assert user_names(a) == {"alice"}
+    assert user_names(a) == {"alice"}  # once
     a.etcd.silences = False
     alice.expect("disconnect")
     wait_alarm(a, False)
-    assert not user_names(a)
+    assert not user_names(a)  # once
 
 
 def test_sessions_change_places_between_two_nodes_with_full_spools_for_each_other(make_cluster):

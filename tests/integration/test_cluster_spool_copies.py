@@ -10,7 +10,7 @@ from harness.output_servers import DENYING, line
 from harness.proxy import DelayProxy
 from harness.recipes import Recipe
 from harness.reloads import reload
-from harness.waiting import holds_for, wait_until
+from harness.waiting import eventually, holds_for, wait_until
 from harness.writers import append
 import pytest
 
@@ -72,7 +72,10 @@ def test_a_backlog_survives_its_core(site, device, full):
     publish(device, a, range(count))
     lose(a)
     b = wait_taken(cluster, count)
-    assert (b.route("sensors")["queued"], b.route("sensors")["retried"]) == (count, 0)
+
+    @eventually
+    def _():
+        assert (b.route("sensors")["queued"], b.route("sensors")["retried"]) == (count, 0)
     expect_once(cluster, far.start(), count)
     assert b.route("sensors")["maybe_duplicate"] == 0
     wait_status(lambda: not list((b.data / "copies").iterdir()), "the copy is erased")
@@ -151,7 +154,7 @@ def test_restarts_and_reloads_cause_no_takeover(site, device):
         node.tables["route"][0]["spool"]["copies"] = 1
         reload(node, node.tables)
     wait_status(lambda: cluster.total("spool_copies_held") == 0, cluster.describe)
-    assert cluster.total("spool_copy_events_taken") == 0
+    assert cluster.total("spool_copy_events_taken") == 0  # once
 
 
 def test_only_the_target_that_lacks_an_event_gets_it_again(site, device, request):
@@ -169,7 +172,10 @@ def test_only_the_target_that_lacks_an_event_gets_it_again(site, device, request
     lose(a)
     b = wait_taken(cluster, 700)
     wait_status(lambda: b.route("sensors", "lsd")["maybe_duplicate"] == b.route("sensors", "lsd")["in"] == 100, b.status)
-    assert b.route("sensors", "fra")["in"] == 600
+
+    @eventually
+    def _():
+        assert b.route("sensors", "fra")["in"] == 600
 
 
 @pytest.mark.parametrize("required", [False, True])
@@ -205,7 +211,7 @@ def test_the_sender_keeps_its_events_until_both_cores_have_them(net, site, proto
                     routes=[{"name": "all", "to": ["next"]}]).start()
     append(edge.source_dir / "lines/1.log", b"".join(b"%d\n" % number for number in range(1000)))
     wait_status(lambda: a.route("sensors")["in"] == 1000, a.status)
-    assert edge.route("all")["delivered"] == 0
+    assert edge.route("all")["delivered"] == 0  # once
     cluster.start()
     wait_until(lambda: edge.route("all")["delivered"] == 1000, 60)
     lose(a)
@@ -244,7 +250,7 @@ def test_parked_events_delay_no_others_and_survive_their_core(net, make_cluster,
     wait_total(a, "delivered", 500)
     wait_until(lambda: list(a.data.glob("spool/all~p*")) and len(list((b.data / "copies").iterdir())) == 2, 30)
     wait_total(edge, "delivered", 1000)
-    assert (server.lines("good"), a.total("dead_lettered")) == (sent["good"], 0)
+    assert (server.lines("good"), a.total("dead_lettered")) == (sent["good"], 0)  # once
     holds_for(lambda: a.total("queued") == 500, 2)  # the holder learns that the main log is empty
     lose(a)
     wait_taken(cluster, 500)

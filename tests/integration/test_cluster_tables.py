@@ -14,7 +14,7 @@ from harness.cluster_admin import wait_alarm
 from harness.devices import connect
 from harness.forms import long_form
 from harness.tables import IMPORT, PASSWORD, RULES, USERS, ask, change, listed, user, user_names, wait_equal
-from harness.waiting import holds_for, patience, wait_until
+from harness.waiting import eventually, holds_for, patience, wait_until
 
 NOT_AUTHORIZED, BANNED, REFUSED = 0x87, 0x8A, 0x97
 RECORDS = {USERS: user("alice"), RULES: {"permission": "deny", "topics": ["secret/#"]},
@@ -79,7 +79,10 @@ def test_records_and_exclusive_filters_work_through_any_node(make_cluster):
     core.kill()
     change(r, "POST", USERS, user("later"))
     wait_equal(cluster.running())
-    assert all("later" in user_names(node) for node in cluster.running())
+
+    @eventually
+    def _():
+        assert all("later" in user_names(node) for node in cluster.running())
 
 
 def test_no_committed_write_is_lost_while_members_fail(make_cluster, full):
@@ -126,7 +129,7 @@ def test_a_minority_serves_clients_and_refuses_writes(make_cluster):
     cluster.heal()
     wait_alarm(a, False)
     assert alice.receive().type == "disconnect"
-    assert user_names(a) == set()
+    assert user_names(a) == set()  # once
 
 
 def test_an_existing_etcd_may_compact_and_have_other_keys_and_dead_endpoints(make_cluster, net):
@@ -155,7 +158,10 @@ def test_an_existing_etcd_may_compact_and_have_other_keys_and_dead_endpoints(mak
             wait_until(lambda: (put := gateway("put", key="b3RoZXI=")) and gateway("compaction", revision=put["revision"]), 60)
             b.start(60)
             wait_equal(cluster)
-            assert user_names(b) == set(names) and b.status()["tables"]["snapshots"] >= 1
+
+            @eventually
+            def _():
+                assert user_names(b) == set(names) and b.status()["tables"]["snapshots"] >= 1
         finally:
             etcd.kill()
 

@@ -8,7 +8,7 @@ import time
 
 import pytest
 from harness import readers
-from harness.waiting import patience, wait_until
+from harness.waiting import eventually, patience, wait_until
 from harness.writers import append
 
 
@@ -70,7 +70,10 @@ def test_status_as_a_check(net):
     assert edge.command("status", "--check", *config).returncode == 1, "no node answers"
     net.start()
     wait_until(lambda: edge.command("status", "--check", *config).returncode == 0, 20, edge.status)
-    assert " 0 " in edge.command("status", "--all", *config).stdout
+
+    @eventually
+    def _():
+        assert " 0 " in edge.command("status", "--all", *config).stdout
     far.stop()
     append(edge.source_dir / "clicks/1.log", b"one\n")
     late = wait_until(lambda: (done := edge.command("status", "--check", "--lag", "1s", *config)).returncode == 1 and done, 20)

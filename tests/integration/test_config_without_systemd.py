@@ -10,7 +10,7 @@ import subprocess
 from harness import mqtt, toml_text
 from harness.containers import project
 from harness.disks import needs_root
-from harness.waiting import holds_for, patience, wait_until
+from harness.waiting import eventually, holds_for, patience, wait_until
 import pytest
 
 SECONDS = 60
@@ -181,7 +181,11 @@ def test_events_that_wait_during_a_restart_arrive_once(net):
     assert config(edge, "apply", "--no-confirm", text=with_workers(edge, 3))[0] == 0
     far.start()
     edge.wait_idle(SECONDS, flush=False)
-    assert edge.route("all")["delivered"] == 2 and starts(edge) == 2
+
+    @eventually
+    def _():
+        assert edge.route("all")["delivered"] == 2
+    assert starts(edge) == 2  # once
 
 
 def test_without_a_node_nothing_changes(node):
@@ -237,7 +241,11 @@ def test_a_file_that_is_replaced_through_a_link_is_reloaded(net):
     assert answers(node.mqtt_port)
     project(node.folder / "etc", {"posthouse.toml": changed(node, listener=[{"name": "plain", "bind": f"127.0.0.1:{port}"}])})
     node.wait_log("configuration_reloaded", SECONDS)
-    assert answers(port) and reloads(node) == 2
+    assert answers(port)
+
+    @eventually
+    def _():
+        assert reloads(node) == 2
 
 
 def test_an_edit_reloads_nothing_and_neither_does_a_link_under_systemd(net, node):

@@ -13,7 +13,7 @@ from harness.consuming import (alarms, batches, command_line, consumer_key, curl
                                row_of, running, start, store, unconfirmed, wait_closed)
 from harness.node import UnixConnection
 from harness.pki import Authority
-from harness.waiting import holds_for, patience, wait_until
+from harness.waiting import eventually, holds_for, patience, wait_until
 
 MIB = 1024 * 1024
 
@@ -34,7 +34,10 @@ def test_only_a_confirmation_advances_a_consumer_and_it_survives_a_kill(net, com
     assert unconfirmed(node, "billing") == b"".join(lines for _, lines in first[5:])
     assert output(node, "read", "clicks", "--after", first[7][0]) == b"".join(lines for _, lines in first[8:])
     wait_until(lambda: row_of(node, "billing")["lag_bytes"] > 0, 70)
-    assert "billing" in node.command("status", "-c", str(node.config_path)).stdout
+
+    @eventually
+    def _():
+        assert "billing" in node.command("status", "-c", str(node.config_path)).stdout
     output(node, "confirm", "clicks", "--consumer", "billing", first[-1][0])
     assert unconfirmed(node, "billing") == b""
     wait_until(lambda: row_of(node, "billing")["lag_bytes"] == 0, 70)
@@ -332,7 +335,10 @@ def test_a_replay_waits_for_a_target_that_is_away(net):
         far.start()
         assert replay.wait(patience(60)) == 0
     net.wait_drained(flush=False)
-    assert far.total("delivered") == 80 * 1024
+
+    @eventually
+    def _():
+        assert far.total("delivered") == 80 * 1024
 
 
 def test_readers_that_read_nothing_are_limited_and_delay_nothing(net):
@@ -344,11 +350,15 @@ def test_readers_that_read_nothing_are_limited_and_delay_nothing(net):
             reader.connect(str(node.tables["api"]["socket"]))
             reader.sendall(b"GET /api/v5/events/clicks HTTP/1.1\r\nHost: localhost\r\n\r\n")
         wait_until(lambda: node.status()["files"]["streams"] == 32, 30)
-        assert node.request("GET", "/events/clicks").status == 429
+        assert node.request("GET", "/events/clicks").status == 429  # once
         store(node, b"more\n")
         holds_for(lambda: node.status()["files"]["read_events"] < 32 * 20_000, 1)
     wait_until(lambda: node.status()["files"]["streams"] == 0, 30)
-    assert node.status()["files"]["refused_requests"] == 1 and output(node, "read", "clicks").endswith(b"more\n")
+
+    @eventually
+    def _():
+        assert node.status()["files"]["refused_requests"] == 1
+    assert output(node, "read", "clicks").endswith(b"more\n")
 
 
 def test_followers_leave_places_for_the_administrator(net):

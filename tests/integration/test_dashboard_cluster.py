@@ -14,7 +14,7 @@ def test_operators_can_log_in_and_look_on_each_node_also_without_a_quorum(make_c
     admin, leaving = administrator(a), Browser(a).log_in()
     for node in (b, c):
         wait_until(Browser(node, session=leaving).logged_in, SECONDS, "the session is valid on each node")
-        assert setup_code(node) is None
+        assert setup_code(node) is None  # once
 
     flooder = devices.connect(c, "flooder", durable=False)
 

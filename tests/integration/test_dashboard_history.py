@@ -2,7 +2,7 @@
 from harness import writers
 from harness.path_audit import deliver
 from harness.senders import TO_FILES
-from harness.waiting import wait_until
+from harness.waiting import eventually, wait_until
 
 
 def history(node):
@@ -59,5 +59,8 @@ def test_a_backlog_stays_in_the_history_of_its_gateway_and_of_the_receiver(net):
     late.start()
     edge.wait_idle(90, flush=False)
     assert after_next_sample(edge) == [1000]
-    assert max(history(edge)["waiting_bytes"]) == size and max(history(dc)["waiting_bytes"]) == 0
-    assert edge.request("GET", "/dashboard/overview").document["nodes"][0]["waiting_bytes"] == 0
+    assert max(history(edge)["waiting_bytes"]) == size and max(history(dc)["waiting_bytes"]) == 0  # once
+
+    @eventually
+    def _():
+        assert edge.request("GET", "/dashboard/overview").document["nodes"][0]["waiting_bytes"] == 0

@@ -112,7 +112,7 @@ def test_guesses_are_limited_and_do_not_lock_the_administrator_out(node):
     wait_until(lambda: "TOO_MANY_FAILURES" in codes([guess] * 8), SECONDS)
     names = itertools.count()
     wait_until(lambda: "TOO_MANY_REQUESTS" in codes((*guess[:2], {"username": f"n{next(names)}"}) for _ in range(8)), SECONDS)
-    assert Browser(node).log_in().logged_in()
+    assert Browser(node).log_in().logged_in()  # once
 
 
 def test_a_viewer_changes_nothing_and_no_response_has_a_secret(node):

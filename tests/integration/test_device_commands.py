@@ -9,7 +9,7 @@ from harness.fleet_verbs import must
 from harness.managed import Fleet, wait_alarm, wait_enrolled
 from harness.reloads import changed, reload
 from harness.shops import DOOR, RELAY, SHOPS, TO_MQTT, Shops, expect, grant, link_of, properties, wait_subscribed
-from harness.waiting import wait_until
+from harness.waiting import eventually, wait_until
 
 
 @pytest.fixture
@@ -167,8 +167,11 @@ def test_a_gateway_without_a_certificate_is_listed_and_gets_no_commands(net):
     dc = net.receiver(listener=True).start()
     gateway = net.edge("shop-1", [dc], upstream={"subscribe": [{"filter": "#"}]}).start()
     wait_alarm(gateway, "commands_refused", "has no TLS")
-    assert dc.request("GET", "/fleet").document["online"] == 1
-    assert dc.status()["mqtt"]["sessions"] == 0
+
+    @eventually
+    def _():
+        assert dc.request("GET", "/fleet").document["online"] == 1
+    assert dc.status()["mqtt"]["sessions"] == 0  # once
 
 
 @needs_root

@@ -11,7 +11,7 @@ import time
 import pytest
 from harness import wire
 from harness.transports import UPGRADE, frame, gateway_of_each_kind, open_tcp, open_tls, open_websocket, read
-from harness.waiting import wait_until
+from harness.waiting import eventually, wait_until
 
 WAIT = 60
 
@@ -186,7 +186,11 @@ def test_a_login_goes_with_its_client(net, hanging, end):
             end(of)
         wait_until(lambda: hanging.open == 0, 20, "nobody is asked about them any more")
         wait_until(lambda: mqtt(node, "connections") == 0, WAIT, "their connections are removed")
-        assert mqtt(node, "abandoned") == 4 * (turn + 1) and mqtt(node, "connections") == 0
+
+        @eventually
+        def _():
+            assert mqtt(node, "abandoned") == 4 * (turn + 1)
+        assert mqtt(node, "connections") == 0  # once
     assert mqtt(node, "connects_shed") == 0
     hanging.answer = "allow"
     with open_tcp(port) as of:
@@ -348,7 +352,7 @@ def test_what_comes_later_comes_by_the_rules_of_that_time(net, killed):
     watch = Watcher(port, "x/#")
     wait_until(lambda: mqtt(node, "subscribe_denied") == 1, WAIT, "the offline session may not have it")
     wait_until(lambda: mqtt(node, "subscriptions") <= subscribed, WAIT, "the denied subscription is removed")
-    assert mqtt(node, "subscriptions") == subscribed - 1 + 1
+    assert mqtt(node, "subscriptions") == subscribed - 1 + 1  # once
     wait_until(lambda: watch.has(b"x/will/good") and watch.has(b"x/later/good"), WAIT)
     wait_until(lambda: mqtt(node, "publish_denied") == 2, WAIT)
     assert not watch.has(b"bad")

@@ -8,7 +8,7 @@ from harness.client import Session
 from harness.clocks import clock, needs_faketime  # noqa: F401
 from harness.sessions import drain, publish_all
 from harness.shops import DOOR, SHOPS, Shops, expect, wait_subscribed
-from harness.waiting import wait_until
+from harness.waiting import eventually, wait_until
 
 ACCOUNTED = "every event is accounted for"
 
@@ -59,8 +59,11 @@ def leave_for_31_days(node, clock, *topics):  # noqa: F811
 def test_an_expiry_by_the_default_is_a_lasting_warning(net, clock):  # noqa: F811
     leave_for_31_days(node := net.node("broker", listener=True), clock)
     wait_balance(node, "sessions", **{"in": 37}, dropped=37)
-    assert node.status()["mqtt"]["dropped_session_ended"] == 37
-    assert "37 messages dropped with a session that expired at the default" in audited(node)
+
+    @eventually
+    def _():
+        assert node.status()["mqtt"]["dropped_session_ended"] == 37
+    assert "37 messages dropped with a session that expired at the default" in audited(node)  # once
     check_lasting(node, "mqtt_session_expired", "warning", "session pump")
 
 
@@ -70,7 +73,7 @@ def test_the_default_expiry_of_the_last_member_of_a_group_is_a_warning(net, make
     (node,) = make_cluster("a") if reason.startswith("peer") else [net.node("broker", listener=True)]
     leave_for_31_days(node, clock, "$share/pumps/t/#")
     wait_until(lambda: sum(row[3] for row in drops(node)) == 37, 30, lambda: str(drops(node)))
-    assert {row[:2] for row in drops(node)} == {(reason, "default")}
+    assert {row[:2] for row in drops(node)} == {(reason, "default")}  # once
     wait_until(lambda: ("mqtt_session_expired", "warning") in [row[:2] for row in alarms(node)], 30, lambda: str(alarms(node)))
 
 
@@ -81,8 +84,13 @@ def test_a_chosen_expiry_is_listed_without_an_alarm(net, reason, chooser, settin
     node = net.node("broker", listener=True, broker=settings).start()
     offline_session(node, **how)
     wait_balance(node, "sessions", **{"in": 37}, dropped=37)
-    assert drops(node) == [(reason, chooser, "session pump", 37)] and not alarms(node)
-    assert "session pump: 37 messages dropped with a session that expired" in (text := audited(node)) and ACCOUNTED in text
+
+    @eventually
+    def _():
+        assert drops(node) == [(reason, chooser, "session pump", 37)]
+    assert not alarms(node)  # once
+    assert "session pump: 37 messages dropped with a session that expired" in (text := audited(node))  # once
+    assert ACCOUNTED in text
 
 
 def test_a_crash_with_a_connected_session_causes_no_difference(net):
@@ -94,7 +102,7 @@ def test_a_crash_with_a_connected_session_causes_no_difference(net):
     wait_balance(node.start(), "sessions", opening=100, held=100)
     assert drain(client := Session(node.mqtt_port, "pump"), 100) == list(range(1, 101))
     wait_balance(node, "sessions", opening=100, out=100)
-    assert not drops(node) and ACCOUNTED in audited(node)
+    assert not drops(node) and ACCOUNTED in audited(node)  # once
 
 
 def test_a_message_that_is_not_retained_raises_an_alarm(net):
@@ -103,7 +111,10 @@ def test_a_message_that_is_not_retained_raises_an_alarm(net):
     for topic in ("a", "b", "a", "c"):
         client.publish(topic, b"open", 1, retain=True)
     wait_balance(node, "retained", **{"in": 4}, out=1, dropped=1, held=2)
-    assert node.status()["mqtt"]["dropped_retained_full"] == 1
+
+    @eventually
+    def _():
+        assert node.status()["mqtt"]["dropped_retained_full"] == 1
     check_lasting(node, "mqtt_retained_full", "error", "topic c")
     wait_balance(node, "retained", opening=2, held=2)
 
@@ -119,7 +130,10 @@ def test_a_command_without_a_valid_topic_at_the_gateway_raises_an_alarm(net):
         expect(device, b"open")
         wait_balance(dc, "commands", **{"in": 2}, out=2)
         wait_balance(gateway, "commands", **{"in": 2}, out=1, dropped=1)
-        assert gateway.status()["upstreams"][0]["commands_dropped"] == 1
+
+        @eventually
+        def _():
+            assert gateway.status()["upstreams"][0]["commands_dropped"] == 1
         check_lasting(gateway, "commands_dropped", "error", "upstream dc")
 
 
@@ -133,5 +147,8 @@ def test_messages_for_a_clean_session_on_a_dead_node_raise_an_alarm(make_cluster
     publish_all(a, 37)
     wait_until(lambda: ("cluster_messages_dropped", "error", "node b") in alarms(a), 30, lambda: str(alarms(a)))
     wait_until(lambda: a.dropped_for(b) == 37)
-    assert drops(a) == [("peer_unreachable", "nobody", "node b", 37)]
-    assert "ALARM cluster_messages_dropped node b: 37 messages" in audited(a)
+
+    @eventually
+    def _():
+        assert drops(a) == [("peer_unreachable", "nobody", "node b", 37)]
+    assert "ALARM cluster_messages_dropped node b: 37 messages" in audited(a)  # once

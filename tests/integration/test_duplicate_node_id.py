@@ -14,7 +14,7 @@ def test_two_nodes_with_one_id_are_named(net):
     one.wait_idle(flush=False)
     one.restart()  # another incarnation, and no twin
     one.wait_idle(flush=False)
-    assert not [alarm for alarm in far.status()["alarms"] if alarm["code"] == "node_id_twice"]
+    assert not [alarm for alarm in far.status()["alarms"] if alarm["code"] == "node_id_twice"]  # once
     one.stop()
     shutil.rmtree(two.data)
     shutil.copytree(one.data, two.data)

@@ -96,7 +96,7 @@ def test_a_certificate_is_renewed_without_a_token_and_without_an_alarm(shops):
     gateway.restart()
     ends = set()
     wait_until(lambda: ends.add(own_state(gateway)["certificate_until_at"]) or len(ends) == 5, 60, step=0.2)
-    assert [alarm for alarm in gateway.status()["alarms"] if "certificate" in alarm["code"]] == []
+    assert [alarm for alarm in gateway.status()["alarms"] if "certificate" in alarm["code"]] == []  # once
     shops.manager.restart()  # the first certificate has expired, so the new link needs a renewed one
     shops.write(gateway)
     shops.check_delivered()

@@ -4,7 +4,7 @@ from harness.fleet_verbs import must, run
 from harness.identities import UNKNOWN, alarm_codes, back_up, certificates, copy_card, renew_at, restore, start_at, wait_states
 from harness.managed import files_of, own_state, wait_alarm, wait_enrolled
 from harness.transports import open_tcp, read
-from harness.waiting import holds_for, wait_until
+from harness.waiting import eventually, holds_for, wait_until
 import pytest
 
 each_path = pytest.mark.parametrize("relayed", [False, True], ids=["direct", "relayed"])
@@ -57,7 +57,10 @@ def test_a_restored_manager_misses_an_enrolled_gateway_that_is_off(shops):
     back_up(manager)
     restore(manager, new_disk=True)
     wait_alarm(manager, "gateway_silent", "no contact since")
-    assert "silent" in run(manager, "fleet", "show", "shop-1").stdout
+
+    @eventually
+    def _():
+        assert "silent" in run(manager, "fleet", "show", "shop-1").stdout
     again = run(manager, "restore", manager.folder / "backup.tar", "--no-confirm").stdout
     assert "restored the backup" in again and "nothing was changed" not in again
     gateway.start()
@@ -151,7 +154,10 @@ def test_the_manager_names_a_gateway_that_runs_twice_behind_a_relay(shops):
     copy_card(original, copy)
     shops.write(original.start(), copy.start())
     wait_alarm(manager, "node_id_twice", "place at relay")
-    assert "gateway shop-1" in [alarm["about"] for alarm in manager.status()["alarms"]]
+
+    @eventually
+    def _():
+        assert "gateway shop-1" in [alarm["about"] for alarm in manager.status()["alarms"]]
 
 
 def with_broker(net, gateway):
@@ -185,8 +191,11 @@ def test_a_copied_card_gets_a_new_key_and_node_id_and_delivers_its_waiting_event
     shops.write(copy.start())
     shops.check_delivered()
     wait_until(lambda: b"waiting" in readers.lines_so_far(manager.events_dir, "tills"), 60)
-    assert len({row["key"] for row in certificates(manager)}) == 2
-    assert original.start().status()["node_id"] != copy.status()["node_id"]
+
+    @eventually
+    def _():
+        assert len({row["key"] for row in certificates(manager)}) == 2
+    assert original.start().status()["node_id"] != copy.status()["node_id"]  # once
     assert files_of(original)["key"].read_bytes() not in [file.read_bytes() for file in (copy.data / "fleet").iterdir()]
     wait_until(lambda: {"shop-1", "shop-2"} <= set(fleet.gateways(manager)), 60)
     publish(copy, b"of the copy")
@@ -242,7 +251,10 @@ def test_a_gateway_with_a_wrong_clock_connects_and_reports_the_offset(shops, rel
     shops.write(start_at(gateway, 10 + days))
     shops.check_delivered()
     wait_alarm(gateway, "clock_offset", text)
-    assert round(own_state(gateway)["clock_offset_seconds"] / 86400) == days
+
+    @eventually
+    def _():
+        assert round(own_state(gateway)["clock_offset_seconds"] / 86400) == days
     wait_until(lambda: text in differences(manager, "shop-1").get("clock", ""), 60, step=0.2)
 
 

@@ -91,7 +91,7 @@ def test_a_node_that_trusts_the_issuer_without_a_manager_has_an_alarm(shops, net
 def test_an_alarm_names_an_authority_a_year_before_its_end(shops):
     manager = shops.add_manager()
     wait_alarm(start_at(manager, 3200), "certificate_expires", "expired")
-    assert "authority_expires" not in alarm_codes(manager)
+    assert "authority_expires" not in alarm_codes(manager)  # once
     manager.stop()
     renew_at(shops, manager, 3300)
     wait_alarm(start_at(manager, 3300), "authority_expires", str(manager.tables["tls"]["ca"]))

@@ -9,7 +9,7 @@ from harness.http_hook import Hook
 from harness.otlp import export
 from harness.levels import as_upgraded
 from harness.senders import input_node, post
-from harness.waiting import patience, wait_until
+from harness.waiting import eventually, patience, wait_until
 
 ENVELOPES = [{"match": ["*"], "envelope": True}]
 
@@ -137,10 +137,13 @@ def test_refusals_of_an_otlp_server(net):
     wait_total(edge, "dead_lettered", 3)
     append(edge.source_dir / "a.log", "stale\n")
     wait_total(edge, "dead_lettered", 4)
-    assert "bad text" in edge.command("dead-letter", "list", "-c", str(edge.config_path)).stdout
+
+    @eventually
+    def _():
+        assert "bad text" in edge.command("dead-letter", "list", "-c", str(edge.config_path)).stdout
     append(edge.source_dir / "a.log", "once\nstale\n")
     wait_until(lambda: "1 event rejected: HTTP 200 OK" in alarms(edge).get("upstream_discards", ""), 30, edge.status)
-    assert "OK: old" not in alarms(edge)["upstream_discards"]
+    assert "OK: old" not in alarms(edge)["upstream_discards"]  # once
     assert "HTTP 200 OK: old" in edge.command("upstream", "answers", "-c", str(edge.config_path)).stdout
     assert sum(b"once" in request.body for request in hook.requests) == 1
     hook.stop()

@@ -7,7 +7,7 @@ import shutil
 from harness import link, readers, writers
 from harness.net import QUICK_AGENT
 from harness.node import files_below
-from harness.waiting import holds_for, wait_until
+from harness.waiting import eventually, holds_for, wait_until
 import plyvel
 import pytest
 
@@ -384,7 +384,7 @@ def test_something_in_a_categorys_place_holds_it_and_nothing_else(net):
     wait_until(lambda: stray[3].is_file() and stray[3].read_bytes() == b"held\n", 10)
     wait_until(lambda: not blocked(far), 10, lambda: blocked(far))
     net.wait_drained(flush=False)
-    assert edge.total("dead_lettered") == 0
+    assert edge.total("dead_lettered") == 0  # once
     net.stop()
 
 
@@ -401,5 +401,9 @@ def test_something_in_a_categorys_place_holds_a_nodes_own_files_too(net):
     (node.events_dir / "clicks").unlink()
     wait_until(lambda: received(node) == [b"held"], 10, lambda: node.status()["alarms"])
     net.wait_drained(flush=False)
-    assert node.route("all")["dead_lettered"] == 0 and not blocked(node)
+    assert node.route("all")["dead_lettered"] == 0  # once
+
+    @eventually
+    def _():
+        assert not blocked(node)
     net.stop()

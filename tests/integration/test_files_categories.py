@@ -59,10 +59,10 @@ def test_an_empty_category_makes_room_and_its_consumer_misses_nothing(net, limit
     send("first", "three")
     assert unconfirmed()[1:] == ["1", "three"] and wait_lines(far, "kept", 1) == ["stays"]
     wait_until(lambda: far.status()["files"]["expired_categories"] >= 2, 30, far.log)
-    assert far.status()["files"]["expired_categories"] == 2
+    assert far.status()["files"]["expired_categories"] == 2  # once
     audited(far)
     wait_until(lambda: 'origin="edge",state="taken"} 4\n' in get(far, "/metrics"), 60, lambda: get(far, "/api/v5/audit/path"))
-    assert "posthouse_path_missing_events 0\n" in get(far, "/metrics")
+    assert "posthouse_path_missing_events 0\n" in get(far, "/metrics")  # once
     append(edge.source_dir / "second/a.log", "no room\n")
     wait_total(edge, "dead_lettered", 1)
 

@@ -12,7 +12,7 @@ from harness.http_hook import Hook
 from harness.net import QUICK_AGENT
 from harness.node import UnixConnection, files_below
 from harness.senders import connect, input_node, post, reload
-from harness.waiting import wait_until
+from harness.waiting import eventually, wait_until
 
 FILTERS = [{"drop": "DEBUG"}, {"mask": r"pw=(?P<secret>\S+)"}]
 
@@ -38,9 +38,9 @@ def test_lines_of_files_are_filtered_and_counted_through_crashes(net, rng):
     kept = [line.split("hunter")[0] + "*** ok" if "pw" in line else line for line in lines if "DEBUG" not in line]
     wait_total(edge, "in", len(lines))
     assert sorted(wait_lines(far, "app", len(kept))) == sorted(kept)
-    assert f"filters have dropped {len(lines) - len(kept)} events" in audited(edge)
+    assert f"filters have dropped {len(lines) - len(kept)} events" in audited(edge)  # once
     wait_until(lambda: not any(state.st_size for _, state in files_below(edge.source_dir)))
-    assert far.status()["gaps"] == relay.status()["gaps"] == []
+    assert far.status()["gaps"] == relay.status()["gaps"] == []  # once
 
 
 def test_a_secret_at_the_cut_of_an_oversize_line_is_masked(net):
@@ -120,7 +120,10 @@ def test_new_filters_change_no_batch_that_may_have_been_sent(net, crash):
     append(edge.source_dir / "a.log", "DEBUG 2\nINFO pw=2\n")
     wait_total(edge, "delivered", 3)
     assert [hook.requests[0].body, hook.requests[-1].body] == [b"INFO pw=***\nlast 1\n", b"DEBUG 2\n"]
-    assert edge.total("dropped") == 2
+
+    @eventually
+    def _():
+        assert edge.total("dropped") == 2
     hook.stop()
 
 

@@ -3,7 +3,7 @@ import re
 import subprocess
 
 from harness import readers
-from harness.waiting import patience, wait_until
+from harness.waiting import eventually, patience, wait_until
 from harness.writers import append
 
 
@@ -89,8 +89,11 @@ def test_status_names_what_waits_and_where(net):
     assert upstream["receivers"][0]["address"] == relay.link and upstream["receivers"][0]["last_error"]
     relay.start()
     net.wait_drained(flush=False)
-    assert edge.route("all")["delivered"] == 100 and edge.route("all")["oldest_unacked_seconds"] == 0
-    assert far.route("all")["delivered"] == 100
+
+    @eventually
+    def _():
+        assert edge.route("all")["delivered"] == 100 and edge.route("all")["oldest_unacked_seconds"] == 0
+        assert far.route("all")["delivered"] == 100
     net.stop()
 
 

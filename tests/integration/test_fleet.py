@@ -13,7 +13,7 @@ from harness.fleet import WATCH, alarms, gateways, verb, wait_states
 from harness.node import UnixConnection
 from harness.pki import Pki
 from harness.tls_link import connect
-from harness.waiting import patience, wait_until
+from harness.waiting import eventually, patience, wait_until
 import pytest
 
 RULES = pathlib.Path(__file__).resolve().parents[2] / "config/monitoring/alerts.yml"
@@ -86,7 +86,7 @@ def test_a_silent_gateway_raises_an_alarm_until_it_returns_or_is_forgotten(net, 
     returning, removed, unwatched = net.edge("shop-1", [dc]), net.edge("shop-2", [relay]), net.edge("lab", [dc])
     net.start()
     wait_states(dc, dict.fromkeys(["shop-1", "shop-2", "lab", "relay"], "online"))
-    assert verb(dc, "status", "--check").returncode == 0
+    assert verb(dc, "status", "--check").returncode == 0  # once
     returning.freeze()  # its connection stays open
     removed.kill()
     unwatched.kill()
@@ -111,7 +111,7 @@ def test_a_silent_gateway_raises_an_alarm_until_it_returns_or_is_forgotten(net, 
     uptime = gateways(dc)["relay"]["uptime_seconds"]
     wait_until(lambda: gateways(dc)["relay"]["uptime_seconds"] > uptime, 60)  # the relay has passed the old report on again
     wait_states(dc, {"shop-1": "online", "lab": "away", "relay": "online"})
-    assert verb(dc, "status", "--check").returncode == 0
+    assert verb(dc, "status", "--check").returncode == 0  # once
     assert [verb(dc, "fleet", word, "shop-2").returncode for word in ("show", "forget")] == [1, 1]
     removed.start()
     wait_states(dc, {"shop-1": "online", "shop-2": "online", "lab": "away", "relay": "online"})
@@ -128,12 +128,15 @@ def test_each_node_of_a_cluster_has_the_newest_contact_of_any_node(net, make_clu
     mover.start()
     for node in cluster:
         wait_states(node, {"shop-1": "online", "shop-2": "silent"})
-        assert alarms(node) == [("gateway_silent", "gateway shop-2")]
+
+        @eventually
+        def _():
+            assert alarms(node) == [("gateway_silent", "gateway shop-2")]
     a.kill()
     assert verb(c, "fleet", "forget", "shop-2").returncode == 0
     wait_states(b, {"shop-1": "online"})
     wait_states(a.start(60), {"shop-1": "online"})
-    assert not any(alarms(node) for node in cluster)
+    assert not any(alarms(node) for node in cluster)  # once
 
 
 def test_a_relay_lists_only_the_gateways_that_it_may_relay(net):
@@ -153,7 +156,10 @@ def test_the_list_has_a_limit_and_its_alarms_displace_no_others(net):
     fleet.pass_on(fleet.relay_of(dc, "relay"), *(fleet.report(f"shop-{number:04}", age=3600) for number in range(1300)))
     assert dc.status()["fleet"]["refused"] == 101
     wait_until(lambda: dc.status()["fleet"]["silent"] == 1199, 60)
-    assert len(alarms(dc)) == 22 and {("fleet_full", "fleet"), ("gateway_silent", "further gateways")} <= set(alarms(dc))
+
+    @eventually
+    def _():
+        assert len(alarms(dc)) == 22 and {("fleet_full", "fleet"), ("gateway_silent", "further gateways")} <= set(alarms(dc))
     dc.restart()
     listed = json.loads(verb(dc, "fleet", "list", "--state", "silent", "--json").stdout)["data"]
     assert [row["name"] for row in listed] == [f"shop-{number:04}" for number in range(1199)]

@@ -220,7 +220,7 @@ def test_it_waits_for_a_parked_queue(net, server):
         return "events_parked" in relay.log()
 
     wait_until(parked, 120, relay.log)
-    assert parked()
+    assert parked()  # once
     server.allow("b")
     assert flush(relay, "--timeout", "80s").returncode == 0
     assert {category: server.lines(category) for category in sent} == sent

@@ -125,7 +125,7 @@ def test_a_relay_that_filled_its_own_disk_is_killed_and_starts_again(net, rng, s
         relay.kill(mid_flight=True)
         relay.start(20)
     wait_until(lambda: full(relay), 20, relay.log)
-    assert relay.spool_bytes() > 30 * MIB and relay.total("queued") > 0
+    assert relay.spool_bytes() > 30 * MIB and relay.total("queued") > 0  # once
     far.start()
     net.wait_drained(120, written={"s": count}, flush=False)
     wait_until(lambda: not full(relay), 5)

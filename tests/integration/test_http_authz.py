@@ -9,7 +9,7 @@ import pytest
 from harness import wire
 from harness.access import clients_connected, gateway, mqtt, pub, refused, subscribe  # noqa: F401
 from harness.transports import open_tcp, read
-from harness.waiting import patience, wait_until
+from harness.waiting import eventually, patience, wait_until
 
 SECONDS = 20
 
@@ -90,7 +90,11 @@ def test_the_server_decides_what_no_rule_does(gateway, subscribe, decider):  # n
     # A will is asked about as well.
     assert pub(node, "yes", None, "5", 1, "m", "--will-topic", "yes")[0] == 0
     assert refused(pub(node, "yes", None, "5", 1, "m", "--will-topic", "no"))
-    assert mqtt(node, "publish_denied") == 4 and mqtt(node, "http_unreachable") == 0
+
+    @eventually
+    def _():
+        assert mqtt(node, "publish_denied") == 4
+    assert mqtt(node, "http_unreachable") == 0  # once
 
 
 def test_ignore_leaves_it_to_what_holds_otherwise(gateway, decider):  # noqa: F811

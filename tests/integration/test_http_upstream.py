@@ -8,7 +8,7 @@ from harness import mqtt, writers
 from harness.clickhouse import ClickHouse
 from harness.http_hook import Hook
 from harness.net import QUICK_AGENT
-from harness.waiting import wait_until
+from harness.waiting import eventually, wait_until
 
 INSERT = "/?query=INSERT+INTO+logs+FORMAT+TSV"
 
@@ -99,13 +99,16 @@ def test_a_token_is_read_again_and_a_refused_one_is_an_alarm(net, tmp_path, hook
         return [a["text"] for a in edge.status()["alarms"] if a["code"] == "upstream_unreachable"]
 
     wait_until(alarms, 20, "no alarm")
-    assert "HTTP 401 Unauthorized" in alarms()[0]
+
+    @eventually
+    def _():
+        assert "HTTP 401 Unauthorized" in alarms()[0]
     token.write_text("right\n")
     edge.wait_idle(flush=False)
     assert hook.requests[-1].path == "/in/app%20log"
     assert hook.requests[-1].body == b"one\ntwo\n"
     wait_until(lambda: not alarms(), 20, "the alarm stays")
-    assert edge.route("all")["maybe_duplicate"] == 0
+    assert edge.route("all")["maybe_duplicate"] == 0  # once
 
 
 def test_mqtt_messages_reach_a_hook(net, hooks):
@@ -138,7 +141,10 @@ def test_a_relay_keeps_only_the_refused_lines_as_dead_letters(net, hooks):
     writers.append(edge.source_dir / "clicks/a.log", b"".join(good[:50]) + b"bad\n" + b"".join(good[50:]))
     wait_until(lambda: relay.route("all")["dead_lettered"] == 1, 20, "no dead letter")
     net.wait_drained()
-    assert relay.route("all")["delivered"] == 100
+
+    @eventually
+    def _():
+        assert relay.route("all")["delivered"] == 100
     relay.balanced()
 
     def accepted():

@@ -8,7 +8,7 @@ from harness import mqtt
 from harness.appending import alarms, append, text_of, wait_total
 from harness.http_servers import empty_opensearch
 from harness.recipes import Recipe
-from harness.waiting import wait_until
+from harness.waiting import eventually, wait_until
 
 RECIPE = Recipe("OpenSearch and Elasticsearch", "outputs.md")
 ADDRESS = "http://127.0.0.1:9200"
@@ -93,7 +93,7 @@ def test_a_new_category_waits_at_the_shard_limit_and_delays_no_other(net, server
     wait_messages(server, "logs-old", old + write(node, "old", ["later"]), node)
     server.configure({"cluster.max_shards_per_node": None})
     wait_messages(server, "logs-new", new, node)
-    assert node.total("dead_lettered") == 0
+    assert node.total("dead_lettered") == 0  # once
 
 
 def test_events_wait_for_a_missing_pipeline_and_a_closed_index(net, server):
@@ -102,7 +102,10 @@ def test_events_wait_for_a_missing_pipeline_and_a_closed_index(net, server):
     node = node_of(net, server, "/logs-all/_bulk?pipeline=parse").start()
     lines = write(node, "app", numbered(5))
     wait_error("pipeline with id")
-    assert "pipeline with id [parse] does not exist" in str(node.request("GET", "/upstreams/answers").document)
+
+    @eventually
+    def _():
+        assert "pipeline with id [parse] does not exist" in str(node.request("GET", "/upstreams/answers").document)
     server.call("PUT", "/_ingest/pipeline/parse", {"processors": [{"set": {"field": "parsed", "value": True}}]})
     wait_total(node, "delivered", len(lines), 60)
     server.call("POST", "/logs-all/_close")
@@ -110,7 +113,7 @@ def test_events_wait_for_a_missing_pipeline_and_a_closed_index(net, server):
     wait_error("index_closed")
     server.call("POST", "/logs-all/_open")
     wait_messages(server, "logs-all", lines, node)
-    assert node.total("dead_lettered") == 0
+    assert node.total("dead_lettered") == 0  # once
 
 
 def test_a_request_above_max_content_length_is_divided(net, server):

@@ -64,7 +64,7 @@ def test_a_collector_with_a_small_limit_gets_all_events_once(net, compress):
         for category, lines in sent.items():
             wait_arrived(server, category, lines, edge)
         wait_total(edge, "dead_lettered", 1)
-        assert edge.total("maybe_duplicate") == 0
+        assert edge.total("maybe_duplicate") == 0  # once
     finally:
         server.end()
 

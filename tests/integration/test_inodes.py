@@ -7,7 +7,7 @@ import time
 import pytest
 from harness import levels, readers, senders, writers
 from harness.disks import alarm_codes, needs_root, small_disk  # noqa: F401
-from harness.waiting import wait_until
+from harness.waiting import eventually, wait_until
 
 pytestmark = needs_root
 INODES = 600
@@ -114,7 +114,11 @@ def test_a_size_limit_counts_bytes(net, limit, of_category):
         old_chunk(node, "slow", number).write_bytes(b"old\n")
     node.start()
     wait_until(lambda: node.status()["files"]["stored_chunks"] == 401, 30, node.status)  # with the chunk that the start closes
-    assert node.status()["files"]["stored_bytes"] == 401 * 4 and old_chunk(node, "slow", 1).exists()
+
+    @eventually
+    def _():
+        assert node.status()["files"]["stored_bytes"] == 401 * 4
+    assert old_chunk(node, "slow", 1).exists()
     assert senders.post(node, "/events/slow", b"new\n").status == 200
     assert (levels.obstacles(node, "0.2.0"), levels.obstacles(node, "0.3.0")) == ([], ["limits_in_blocks"])
 

@@ -114,7 +114,7 @@ def test_the_category_of_an_otlp_resource_has_no_secret(net):
     assert [send("shop of anna@example.org"), send("shop@example.org"), send("anna@example.org")] == [200, 200, 403]
     assert categories(node) == ["_______", "shop_of________"]
     wait_until(lambda: "input_refuses" in alarms(node))
-    assert "anna" not in str(node.status()) + node.log()
+    assert "anna" not in str(node.status()) + node.log()  # once
 
 
 def test_a_mask_with_a_space_matches_a_json_body(net):

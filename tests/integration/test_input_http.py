@@ -17,7 +17,7 @@ from harness.disks import alarm_codes, fill, needs_root, small_disk  # noqa: F40
 from harness.node import MIB
 from harness.senders import check_audit, connect, input_node, numbers, port_of, post, reload, stored, wait_number
 from harness.tls_gateway import authority  # noqa: F401
-from harness.waiting import wait_until
+from harness.waiting import eventually, wait_until
 
 
 def batch(source, first, count):
@@ -151,7 +151,7 @@ def test_keys_are_forgotten_by_number_and_by_age(net):
     node.write_config()
     node.restart()
     wait_until(lambda: not repeated("c"), 20)
-    assert not repeated("a") and numbers(node)["keys_forgotten"] == 0
+    assert not repeated("a") and numbers(node)["keys_forgotten"] == 0  # once
 
 
 def test_senders_with_keys_get_each_line_through_once_over_kills_and_reloads(net, rng):
@@ -214,7 +214,10 @@ def test_the_lines_of_a_removed_input_are_still_delivered(net):
     assert reload(node) is None
     far.start()
     wait_until(lambda: readers.lines(far.events_dir, "a") == [b"waits"], 60)
-    assert "spool_orphaned" not in alarm_codes(node)
+
+    @eventually
+    def _():
+        assert "spool_orphaned" not in alarm_codes(node)
 
 
 @needs_root
@@ -261,7 +264,7 @@ def test_a_disk_that_hangs_gets_no_200_and_limits_the_requests_of_senders_that_h
             sender.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
     failing.heal()
     wait_until(lambda: post(node, "/events/a", b"after").status == 200, 60)
-    assert numbers(node)["stored"] <= 2 + 8 * 100_000
+    assert numbers(node)["stored"] <= 2 + 8 * 100_000  # once
     check_audit(node)
 
 

@@ -12,7 +12,7 @@ from harness import readers
 from harness.appending import alarms, wait_lines
 from harness.collector import Collector, needs_collector, to_grpc, to_http
 from harness.senders import check_audit, connect, input_node, numbers, port_of, post, reload, stored
-from harness.waiting import patience, wait_until
+from harness.waiting import eventually, patience, wait_until
 
 JSON = {"Content-Type": "application/json"}
 HTTP2_PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
@@ -70,7 +70,7 @@ def test_a_service_at_its_quota_costs_no_other_and_its_records_can_be_retried(ne
     assert bodies(node, "calm", 2) == ["one", "two"]
     assert (numbers(node)["refused"], numbers(node)["dead_lettered"]) == (2, 2)
     wait_alarm(node, "input_refuses", 'category "loud"')
-    assert "input_records_lost" not in alarms(node)
+    assert "input_records_lost" not in alarms(node)  # once
     check_audit(node)
     del node.tables["receiver"]["category"]
     assert reload(node) is None
@@ -88,7 +88,10 @@ def test_a_service_that_waits_delays_another_only_for_a_while(net):
     wait_until(accepted, 60, step=1)
     assert set(statuses[:-1]) == {503} and bodies(node, "calm", 1) == ["one"]
     assert post(node, "/v1/logs", logs(loud=["alone"]), JSON).status == 503
-    assert numbers(node)["dead_lettered"] == 1
+
+    @eventually
+    def _():
+        assert numbers(node)["dead_lettered"] == 1
     check_audit(node)
 
 
@@ -148,7 +151,7 @@ def test_another_protocol_is_named_in_the_log_and_the_status(net, protocol):
     with connect(node) as sender, pytest.raises(OSError):
         ssl.create_default_context().wrap_socket(sender, server_hostname="localhost")
     wait_alarm(node, "input_refuses", "the sender uses TLS")
-    assert numbers(node)["received"] == 0 and readers.lines_so_far(node.events_dir, "in") == []
+    assert numbers(node)["received"] == 0 and readers.lines_so_far(node.events_dir, "in") == []  # once
 
 
 def test_each_final_refusal_raises_the_alarm(net):

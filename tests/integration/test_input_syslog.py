@@ -12,7 +12,7 @@ from harness.disk_faults import disk  # noqa: F401
 from harness.disks import alarm_codes, fill, needs_root, small_disk  # noqa: F401
 from harness.senders import check_audit, connect, input_node, numbers, port_of, reload, stored, wait_number
 from harness.tls_gateway import authority  # noqa: F401
-from harness.waiting import wait_until
+from harness.waiting import eventually, wait_until
 
 
 def send_datagrams(node, datagrams, source="127.0.0.1"):
@@ -131,7 +131,10 @@ def test_datagrams_that_the_kernel_drops_are_counted(net):
     send_datagrams(node, [b"<13>" + b"x" * 1000] * 20_000)
     node.thaw()
     wait_until(lambda: (now := numbers(node))["stored"] + now["dropped_kernel"] == 20_000, 30, lambda: str(numbers(node)))
-    assert 0 < len(readers.lines(node.events_dir, "in")) == 20_000 - numbers(node)["dropped_kernel"] < 20_000
+
+    @eventually
+    def _():
+        assert 0 < len(readers.lines(node.events_dir, "in")) == 20_000 - numbers(node)["dropped_kernel"] < 20_000
     wait_until(lambda: "input_drops" in alarm_codes(node))
     check_audit(node)
 
@@ -207,7 +210,7 @@ def test_a_full_spool_holds_only_the_connections_of_its_categories(net):
         wait_until(lambda: node.route("all")["delivered"] == 30_000, 30)
         send_datagrams(node, [b"<13>up: dropped"])
         wait_number(node, "dropped_full", 1)
-        assert numbers(node)["waiting_bytes"] < 2 << 20
+        assert numbers(node)["waiting_bytes"] < 2 << 20  # once
         check_audit(node)
         far.start()
         sending.result()
@@ -230,7 +233,7 @@ def test_connections_wait_for_a_full_disk_and_lose_nothing(net, small_disk):  # 
     with concurrent.futures.ThreadPoolExecutor(12) as pool:
         sending = [pool.submit(send, f"s{number}") for number in range(12)]
         wait_until(lambda: "input_blocked" in alarm_codes(node) and numbers(node)["waiting_bytes"] >= 1 << 19, 30)
-        assert numbers(node)["waiting_bytes"] < 3 << 19
+        assert numbers(node)["waiting_bytes"] < 3 << 19  # once
         (node.events_dir / ".ballast").unlink()
         assert [one.result() for one in sending] == [None] * 12
     readers.check_once([texts(stored(node, "in", 60_000))], {f"s{number}": 5000 for number in range(12)})

@@ -13,7 +13,7 @@ from harness import kafka, kafka_shared, servers
 from harness.appending import alarms, append, audited, text_of, wait_total
 from harness.kafka_cases import BY_SITE, TO_KAFKA, check_offline_partition, relay_to, send_old, wait_unreachable
 from harness.pki import Authority
-from harness.waiting import wait_until
+from harness.waiting import eventually, wait_until
 
 
 @pytest.fixture
@@ -47,7 +47,7 @@ def test_lines_keep_their_order_and_have_their_identity(net, cluster, compress):
     edge.restart()
     append(edge.source_dir / "clicks.log", "last\n")
     wait_total(edge, "delivered", len(lines) + 1)
-    assert cluster.values("logs.clicks") == [*lines, "last"] and edge.total("maybe_duplicate") == 0
+    assert cluster.values("logs.clicks") == [*lines, "last"] and edge.total("maybe_duplicate") == 0  # once
     audited(edge)
 
 
@@ -74,7 +74,7 @@ def test_temporary_errors_and_an_outage_lose_no_line(net, cluster):
     edge.restart()
     cluster.set_up(True)
     wait_total(edge, "delivered", 300)
-    assert cluster.values("a") == lines and edge.total("dead_lettered") == edge.total("maybe_duplicate") == 0
+    assert cluster.values("a") == lines and edge.total("dead_lettered") == edge.total("maybe_duplicate") == 0  # once
 
 
 def test_duplicates_after_a_crash_are_counted_and_have_one_identity(net, mock):
@@ -147,7 +147,11 @@ def test_a_refusal_costs_one_line(net, mock):
     wait_total(edge, "delivered", 3)
     append(edge.source_dir / "a.log", text_of(["e", "x" * 3000, "f"]))
     wait_total(edge, "delivered", 5)
-    assert mock.values("a") == list("bcdef") and edge.total("dead_lettered") == 2
+    assert mock.values("a") == list("bcdef")
+
+    @eventually
+    def _():
+        assert edge.total("dead_lettered") == 2
     letters = edge.command("dead-letter", "list", "-c", str(edge.config_path)).stdout
     assert "Message size too large" in letters and "message_max" in letters
     audited(edge)
@@ -182,7 +186,7 @@ def test_tls_and_sasl(net, program, tmp_path):
         edge.write_config()
         edge.restart()
         edge.wait_log("SASL authentication error")
-        assert edge.total("delivered") == 0
+        assert edge.total("delivered") == 0  # once
         password.write_text("right\n")
         wait_total(edge, "delivered", 1)
         assert cluster.values("a") == ["line"] and "right" not in edge.log(whole=True)

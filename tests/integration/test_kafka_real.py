@@ -131,7 +131,7 @@ def test_the_crash_of_a_leader_loses_and_repeats_nothing(net, server):
     server.brokers[2].kill()
     append(edge.source_dir / "a.log", text_of(lines[80_000:]))
     wait_total(edge, "delivered", len(lines), 60)
-    assert server.leaders()["a"] == [3] and server.values("a") == lines and edge.total("maybe_duplicate") == 0
+    assert server.leaders()["a"] == [3] and server.values("a") == lines and edge.total("maybe_duplicate") == 0  # once
     audited(edge)
 
 

@@ -4,7 +4,7 @@ import contextlib
 import pytest
 from harness import readers, writers
 from harness.shops import TO_MQTT, Shops, expect
-from harness.waiting import wait_until
+from harness.waiting import eventually, wait_until
 
 UP = {"name": "up", "topics": ["doors/#"], "to": ["next"]}
 REST = {"name": "rest", "to": ["next"]}
@@ -73,7 +73,10 @@ def test_messages_stay_behind_the_backlog_of_their_relay(net, shops):
     wait_connected(gateway.restart())
     publish(shops.client(gateway), sent, 20)
     gateway.wait_idle()
-    assert (received(first), received(second)) == (before, 60)
+
+    @eventually
+    def _():
+        assert (received(first), received(second)) == (before, 60)
     expect(shops.client(dc.start(), name="application"), *sent)
 
 

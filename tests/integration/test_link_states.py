@@ -67,7 +67,7 @@ def test_a_plain_link_has_a_state_without_any_setting(net, shops):
     Watcher(shops, dc).wait(b"1", OF_GATEWAY)
     late = Watcher(shops, dc)
     late.wait(b"1", OF_GATEWAY)
-    assert late.client.messages[0].retain and gateway.route("up")["in"] == 0
+    assert late.client.messages[0].retain and gateway.route("up")["in"] == 0  # once
 
 
 def test_the_state_passes_a_relay(shops):

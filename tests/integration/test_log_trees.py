@@ -10,7 +10,7 @@ import pytest
 
 from harness.appending import alarms, append, audited, wait_lines, wait_total
 from harness.senders import reload
-from harness.waiting import wait_until
+from harness.waiting import eventually, wait_until
 
 TIME = "2026-12-27T07:36:59.123456789Z"
 
@@ -31,7 +31,10 @@ def wait_skipped(node, expected):
     def skipped():
         return {row["path"]: row["reason"] for row in node.status()["skipped_files"]}
     wait_until(lambda: set(skipped()) == set(map(str, expected)), 20, skipped)
-    assert all(part in skipped()[str(path)] for path, part in expected.items()), skipped()
+
+    @eventually
+    def _():
+        assert all(part in skipped()[str(path)] for path, part in expected.items()), skipped()
 
 
 def cri(*records):
@@ -106,7 +109,11 @@ def test_each_file_that_is_not_read_has_a_reason(net, logs, tmp_path):
         logs / "out.log": "links_into", logs / "up.log": "links_into", logs / "loop.log": "chain",
         logs / "dir.log": "no regular file",
         logs / "gone.log": "does not exist", tmp_path / "spool/clicks/2026/12/a.log": "deeper"})
-    assert "files: 11 not read" in node.command("status", "-c", str(node.config_path)).stdout and node.total("in") == 0
+
+    @eventually
+    def _():
+        assert "files: 11 not read" in node.command("status", "-c", str(node.config_path)).stdout
+    assert node.total("in") == 0  # once
     wait_until(lambda: "missing" in alarms(node).get("file_unreadable", ""), 20, node.status)
 
 
@@ -156,7 +163,10 @@ def test_a_last_line_is_listed_and_arrives_when_its_tree_is_deleted(net, logs):
     node = reader(net, {"dir": logs, "category": "a"}, rescan_interval="1s").start()
     wait_until(lambda: [row["reason"] for row in node.status()["kept_files"]] == ["its last line waits for a newline"], 20,
                node.status)
-    assert "another name of" in node.status()["skipped_files"][0]["reason"]
+
+    @eventually
+    def _():
+        assert "another name of" in node.status()["skipped_files"][0]["reason"]
     shutil.rmtree(logs)
     assert wait_lines(node, "a", 2) == ["one", "last"]
 

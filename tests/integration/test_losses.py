@@ -60,7 +60,7 @@ def test_a_source_file_that_is_truncated_before_its_delivery(net):
     path = edge.source_dir / "clicks/1.log"
     writers.append(path, b"line\n" * 100)
     wait_until(edge.waiting)
-    assert ACCOUNTED in audited(edge)
+    assert ACCOUNTED in audited(edge)  # once
     path.write_bytes(b"")
     check_lasts_until_resolved(edge, "source_bytes_lost", "500 bytes")
     assert ACCOUNTED in audited(edge)

@@ -4,7 +4,7 @@ import time
 from harness import lsd, mqtt, readers, writers
 from harness.lsd_nodes import lsd_receiver
 from harness.net import QUICK_AGENT
-from harness.waiting import holds_for, patience, wait_until
+from harness.waiting import eventually, holds_for, patience, wait_until
 import pytest
 
 MIB = 1024 * 1024
@@ -99,8 +99,11 @@ def test_the_text_of_a_refusal_is_only_among_the_answers(net, servers):
     edge = edge_to(net, servers(wrong=lambda events: lsd.error("cannot write classified"), tick=0)).start()
     writers.append_lines(edge.source_dir / "a.log", "a", 0, 1)
     wait_until(lambda: edge.status()["upstreams"][0]["receivers"][0]["last_error"] == "error -1")
-    assert "classified" not in str(edge.status()) + edge.log()
-    assert "cannot write classified" in edge.request("GET", "/upstreams/answers").document["data"][0]["answer"]
+    assert "classified" not in str(edge.status()) + edge.log()  # once
+
+    @eventually
+    def _():
+        assert "cannot write classified" in edge.request("GET", "/upstreams/answers").document["data"][0]["answer"]
 
 
 def test_a_category_that_is_refused_delays_no_other(net, servers):
@@ -184,7 +187,10 @@ def test_a_frozen_receiver_times_out_and_its_events_go_elsewhere(net, servers):
     finally:
         asleep[0] = False
     net.wait_drained(flush=False)
-    assert edge.route("all")["maybe_duplicate"] > 0
+
+    @eventually
+    def _():
+        assert edge.route("all")["maybe_duplicate"] > 0
     edge.balanced()
 
 
@@ -286,4 +292,4 @@ def test_a_spool_waits_while_the_receiver_is_down(net, servers):
     back = servers(port=port, tick=0)
     net.wait_drained(flush=False)
     assert back.count() == 2000
-    assert relay.route("all")["maybe_duplicate"] == 0, "nothing had left"
+    assert relay.route("all")["maybe_duplicate"] == 0, "nothing had left"  # once

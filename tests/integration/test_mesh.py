@@ -49,7 +49,7 @@ def test_each_site_of_a_triangle_gets_exactly_one(net, version, names):
         publisher.publish(f"news/{n}", b"%d" % n, n % 3, wait=False)
     wait_until(lambda: all(len(one.messages) == 201 for one in subs), 60, lambda: str([len(one.messages) for one in subs]))
     net.wait_drained()
-    assert carried(nodes) <= 4 * 201
+    assert carried(nodes) <= 4 * 201  # once
     for one in subs:
         assert sorted(one.payloads()[1:]) == sorted(b"%d" % n for n in range(200))
         one.close()

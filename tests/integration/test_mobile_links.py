@@ -87,7 +87,7 @@ def test_a_refused_sender_pauses_its_handshakes_and_delivers_after_the_repair(ne
             failures = edge.status()["upstreams"][0]["receivers"][0]["failures"]
             return failures - first_seen.setdefault(proxy.stats()["forward"], failures)
         wait_until(lambda: attempts_without_bytes() >= 4, 60, edge.log)
-        assert far.total("in") == 0
+        assert far.total("in") == 0  # once
         del table[key]
         node.write_config()
         node.restart()

@@ -6,7 +6,7 @@ import pytest
 
 from harness import mqtt
 from harness.client import Session
-from harness.waiting import wait_until
+from harness.waiting import eventually, wait_until
 from harness.writers import append
 
 LINES = 20_000
@@ -51,7 +51,10 @@ def test_one_that_does_not_read_stops_nobody_for_ever(net, limits):
         append(node.source_dir / "c/1.log", b"".join(b"line %06d\n" % n for n in range(LINES)))
         wait_until(lambda: len(got.messages) >= LINES, 180, lambda: f"{len(got.messages)}: {node.status()}")
         node.wait_idle(60, flush=False)
-        assert (node.status()["mqtt"]["dropped_queue_full"] > 0) == bool(limits)
+
+        @eventually
+        def _():
+            assert (node.status()["mqtt"]["dropped_queue_full"] > 0) == bool(limits)
         node.balanced()
         got.close()
     finally:

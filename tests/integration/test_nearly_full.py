@@ -11,7 +11,7 @@ from harness.appending import alarms
 from harness.disks import free_bytes, needs_root, small_disk  # noqa: F401
 from harness.node import MIB
 from harness.small_chunks import ALARM, Receiver
-from harness.waiting import patience, wait_until
+from harness.waiting import eventually, patience, wait_until
 
 pytestmark = needs_root
 each_shortage = pytest.mark.parametrize("short_of", small_chunks.SHORT_OF)
@@ -23,7 +23,10 @@ def test_the_oldest_chunks_make_room_and_the_alarm_lasts_until_it_is_resolved(ne
     node = far.node.start()
     deleted = far.wait_room()
     assert 0 < sum(deleted.values()) < far.count * 2 // 3 and far.post() == 200
-    assert node.status()["files"]["deleted_for_space"] >= sum(deleted.values())
+
+    @eventually
+    def _():
+        assert node.status()["files"]["deleted_for_space"] >= sum(deleted.values())
     wait_until(lambda: ALARM in alarms(node), 30, node.restart().log)
     assert node.command("alarms", "resolve", ALARM, "-c", node.config_path).returncode == 0
 

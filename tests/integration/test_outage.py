@@ -27,8 +27,8 @@ def test_a_receiver_that_is_down_under_load(net, rng, full):
     far.kill(mid_flight=True)
     begun = time.monotonic()
     wait_until(lambda: time.monotonic() - begun > down, down + 10)
-    assert relay.route("all")["queued"] > 0
-    assert relay.route("all")["oldest_unacked_seconds"] > down / 2
+    assert relay.route("all")["queued"] > 0  # once
+    assert relay.route("all")["oldest_unacked_seconds"] > down / 2  # once
     far.start()
     written = producer.finish()
     net.wait_drained(120, written=written, flush=False)

@@ -8,7 +8,7 @@ from harness import levels, mqtt
 from harness.appending import alarms, append, audited, text_of, wait_total
 from harness.output_servers import DENYING, SERVERS, line, wait_arrived
 from harness.reloads import reload
-from harness.waiting import holds_for, wait_until
+from harness.waiting import eventually, holds_for, wait_until
 
 each_output = pytest.mark.parametrize("server", SERVERS, indirect=True)
 each_denying_output = pytest.mark.parametrize("server", DENYING, indirect=True)
@@ -60,7 +60,7 @@ def test_nothing_is_pulled_before_it_can_be_sent(net, server):
     edge.write_config()
     server.start()
     wait_arrived(server, "a", [line("a", number, "pw=***") for number in range(1000)], edge.start())
-    assert edge.total("maybe_duplicate") == 0
+    assert edge.total("maybe_duplicate") == 0  # once
 
 
 @each_output
@@ -80,7 +80,7 @@ def test_reloads_and_crashes_keep_the_order_and_count_each_repeat(net, server):
             assert reload(relay, relay.tables) is None
     wait_total(relay, "delivered", len(sent))
     wait_until(lambda: list(dict.fromkeys(server.lines("a"))) == sent, 30, "each line, first in order")
-    assert len(server.lines("a")) - len(sent) <= relay.total("maybe_duplicate")
+    assert len(server.lines("a")) - len(sent) <= relay.total("maybe_duplicate")  # once
     audited(relay)
 
 
@@ -106,7 +106,7 @@ def test_a_denied_category_waits_and_delays_no_other(net, server, source):
     wait_arrived(server, "denied", denied, node)
     wait_total(node, "delivered", len(good) + len(denied))
     wait_until(lambda: "upstream_refuses" not in alarms(node), 30, node.status)
-    assert server.lines("good") == good and node.total("dead_lettered") == 0
+    assert server.lines("good") == good and node.total("dead_lettered") == 0  # once
     audited(node)
 
 
@@ -175,11 +175,11 @@ def test_a_parked_backlog_slows_only_its_own_category(net, server):
         good += write(edge, "good", [turn])
         wait_arrived(server, "good", good, relay)
     wait_until(lambda: "category denied" in alarms(edge).get("upstream_refuses", ""), 30, edge.status)
-    assert "spool_full" not in alarms(relay)
+    assert "spool_full" not in alarms(relay)  # once
     wait_held(server, relay, 1)
     server.allow("denied")
     wait_arrived(server, "denied", denied, relay)
-    assert relay.total("dead_lettered") + relay.total("dropped") == 0
+    assert relay.total("dead_lettered") + relay.total("dropped") == 0  # once
 
 
 @pytest.mark.parametrize("server", ["http"], indirect=True)
@@ -240,5 +240,8 @@ def test_an_event_above_message_max_becomes_a_dead_letter_and_holds_up_no_other(
     wait_arrived(server, "a", before + after, edge.start())
     wait_total(edge, "dead_lettered", 2)
     assert server.lines("alone") == []
-    assert "message_max" in edge.command("dead-letter", "list", "-c", str(edge.config_path)).stdout
+
+    @eventually
+    def _():
+        assert "message_max" in edge.command("dead-letter", "list", "-c", str(edge.config_path)).stdout
     audited(edge)

@@ -62,7 +62,7 @@ def test_one_client_cannot_use_up_the_sessions(gateway):
         leave(node, f"flood-{n}")
     for _ in range(2):
         wait_until(lambda: node.status()["mqtt"]["connections"] == 0, 20)
-        assert node.status()["mqtt"]["sessions"] <= 1001
+        assert node.status()["mqtt"]["sessions"] <= 1001  # once
         assert leave(node, "device", "eva", source="127.0.0.2")[1] == 0
         node.kill(mid_flight=True)
         node.start()

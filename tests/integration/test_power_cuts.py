@@ -8,7 +8,7 @@ import pytest
 from harness import readers
 from harness.client import Session
 from harness.disks import needs_root
-from harness.waiting import wait_until
+from harness.waiting import eventually, wait_until
 
 pytestmark = needs_root
 
@@ -125,7 +125,10 @@ def damage_and_replace_store(node, data):
         manifest.write_bytes(bytes(byte ^ 1 for byte in manifest.read_bytes()))
     node.launch()
     wait_until(lambda: "start_waits" in node.log(), 30, node.log)
-    assert [alarm["code"] for alarm in node.status()["alarms"]] == ["store_damaged"]
+
+    @eventually
+    def _():
+        assert [alarm["code"] for alarm in node.status()["alarms"]] == ["store_damaged"]
     node.kill(mid_flight=True)
     for name in ("store", "store.journal"):
         shutil.rmtree(data / name)

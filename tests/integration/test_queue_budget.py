@@ -167,7 +167,7 @@ def test_the_backlog_of_a_failed_core_moves_to_cores_with_little_room(make_clust
     wait_until(lambda: not any(peer["spool_records"] for node in survivors for peer in node.view()["peers"]),
                60, cluster.describe)
     cluster.wait_replicas()
-    assert [dropped(node) for node in survivors] == [0, 0]
+    assert [dropped(node) for node in survivors] == [0, 0]  # once
     holder = max(survivors, key=lambda node: node.status()["mqtt"]["sessions"])
     expect_all(holder, failed.name, sent[failed.name])
     for node in survivors:

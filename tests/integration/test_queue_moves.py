@@ -3,7 +3,7 @@ import pytest
 
 from harness import mqtt, readers, writers
 from harness.output_servers import Http, line
-from harness.waiting import wait_until
+from harness.waiting import eventually, wait_until
 
 MESSAGES, LINES = 200, 300
 
@@ -67,7 +67,7 @@ def test_queue_moves_to_another_upstream(gateway):
     publish(gateway, MESSAGES, 20)
     check_arrived(far, messages=MESSAGES + 20)
     wait_until(lambda: gateway.idle(), 20)
-    assert not {"spool_orphaned", "source_orphaned", "source_bytes_lost", "orphaned_bytes_lost"} & alarms(gateway)
+    assert not {"spool_orphaned", "source_orphaned", "source_bytes_lost", "orphaned_bytes_lost"} & alarms(gateway)  # once
 
 
 @pytest.mark.parametrize("parked", [False, True])
@@ -89,7 +89,10 @@ def test_queue_of_a_relay_moves_to_its_own_files(gateway, request, parked):
     wait_until(lambda: readers.lines_so_far(receiver["dir"], "a") == sent[:-1], 30, gateway.status)
     writers.append(edge.source_dir / "a.log", sent[-1] + b"\n")
     wait_until(lambda: readers.lines_so_far(receiver["dir"], "a") == sent, 30, gateway.status)
-    assert "spool_orphaned" not in alarms(gateway)
+
+    @eventually
+    def _():
+        assert "spool_orphaned" not in alarms(gateway)
 
 
 def test_queue_of_a_removed_route_moves_to_another_route(gateway):
@@ -105,7 +108,7 @@ def test_queue_of_a_removed_route_moves_to_another_route(gateway):
     check_arrived(far, lines=0)
     wait_until(lambda: gateway.idle(), 20)
     assert gateway.systemd.restart() == 0
-    assert [row["route"] for row in gateway.status()["spool"] if row["route"].startswith("up")] == []
+    assert [row["route"] for row in gateway.status()["spool"] if row["route"].startswith("up")] == []  # once
 
 
 def test_reversal_returns_the_queue(gateway):

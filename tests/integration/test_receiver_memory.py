@@ -7,7 +7,7 @@ import time
 from harness import link, readers, writers
 from harness.link_crowd import Crowd
 from harness.node import binary
-from harness.waiting import wait_until
+from harness.waiting import eventually, wait_until
 import pytest
 
 
@@ -52,7 +52,7 @@ def test_many_busy_agents_share_the_budget(net, full):
     through(net, far, agents, 1000 if full else 500)
     assert counted(far, "memory_peak_bytes") <= 16 * MIB
     wait_until(lambda: counted(far, "memory_bytes") == 0, 10, lambda: far.status()["receiver"])
-    assert counted(far, "over_credit") == 0, "a sender cuts its batches to its credit"
+    assert counted(far, "over_credit") == 0, "a sender cuts its batches to its credit"  # once
     assert far.peak_rss < 128 * MIB, far.peak_rss
     net.stop()
 
@@ -78,7 +78,10 @@ def test_a_line_that_no_credit_holds_goes_through(net):
     source.parent.mkdir(parents=True, exist_ok=True)
     source.write_bytes(b"short\n" + b"x" * 3 * MIB + b"\nshort\n")
     wait_until(lambda: far.total("delivered") == 3, 60, lambda: far.status()["receiver"])
-    assert counted(far, "over_credit") >= 1
+
+    @eventually
+    def _():
+        assert counted(far, "over_credit") >= 1
     net.stop()
 
 
@@ -92,7 +95,10 @@ def test_half_a_frame_does_not_keep_the_others_out_for_ever(net):
     wait_until(lambda: counted(far, "memory_bytes") >= MIB, 10)
     writers.append_lines(edge.source_dir / "clicks/1.log", "s", 0, 100)
     wait_until(lambda: far.total("delivered") == 100, 90, lambda: far.status()["receiver"])
-    assert counted(far, "stalled") == 1
+
+    @eventually
+    def _():
+        assert counted(far, "stalled") == 1
     half.close()
     net.stop()
     readers.check_once([readers.lines(far.events_dir, "clicks")], {"s": 100})

@@ -74,7 +74,7 @@ def test_an_upstream_is_unreachable_only_after_an_attempt_failed(net):
         edge.start()
         edge.wait_log("upstream_connected")
         wait_until(lambda: edge.status()["upstreams"][0]["receivers"][0]["state"] == "ready", 10, edge.status)
-        assert not edge.status()["alarms"] and "alarm_raised" not in edge.log()
+        assert not edge.status()["alarms"] and "alarm_raised" not in edge.log()  # once
         edge.stop()
     far.stop()
     edge.start()

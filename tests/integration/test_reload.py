@@ -109,7 +109,7 @@ def test_the_first_listener_starts_the_broker(net):
     client.subscribe("a", 1)
     client.publish("a", b"x", 1)
     wait_until(lambda: client.payloads() == [b"x"], 30)
-    assert "first" in node.command("clients", "list", "-c", str(node.config_path)).stdout
+    assert "first" in node.command("clients", "list", "-c", str(node.config_path)).stdout  # once
     client.close()
     node.stop()
 

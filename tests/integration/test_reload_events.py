@@ -48,7 +48,7 @@ def test_events_flow_through_reloads(net, full):
     readers.check_once([readers.lines(far.events_dir, "messages")], {"mqtt": len(sent)})
     wait_until(lambda: len(watcher.payloads()) >= len(sent), 30, "the subscriber has all messages")
     assert len(watcher.payloads()) == len(sent)
-    assert edge.status()["mqtt"]["connections_in"] == 2, "no client had to connect again"
+    assert edge.status()["mqtt"]["connections_in"] == 2, "no client had to connect again"  # once
     for node in changes:
         node.balanced()
         assert node.starts == 1

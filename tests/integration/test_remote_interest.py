@@ -3,7 +3,7 @@ import time
 
 from harness import mqtt
 from harness.interest import OPEN, demand, far_node, near_node, wait_demand
-from harness.waiting import check_deadline, holds_for, wait_until
+from harness.waiting import check_deadline, eventually, holds_for, wait_until
 
 
 def publish(client, topic, payload):
@@ -90,7 +90,10 @@ def test_what_is_wanted_behind_a_relay_and_under_a_template(net):
         publish(pub, topic, b"x")
     wait_until(lambda: len(sub.messages) == 2, 20, lambda: str(sub.topics()))
     assert sorted(sub.topics()) == ["from/news/a/1", "from/news/c"]
-    assert near.route("news")["in"] == 2
+
+    @eventually
+    def _():
+        assert near.route("news")["in"] == 2
     far.kill()
     publish(pub, "a/2", b"while the far end is away")
     relay.restart()

@@ -207,7 +207,8 @@ def test_compared_values_are_redacted_and_are_no_events(sites):
     assert len(readers.lines(dc.events_dir, "shops")) == 1
     for node in gateway, dc:
         node.wait_idle(WAIT)
-        assert {(row["in"], row["dropped"]) for row in node.status()["routes"] if row["route"] in ("shops", "all")} == {(1, 0)}
+        assert {(row["in"], row["dropped"]) for row in node.status()["routes"] if row["route"] in ("shops", "all")} == {
+            (1, 0)}  # once
         done = node.command("audit", "-c", str(node.config_path))
         assert done.returncode == 0, done.stdout + done.stderr
 

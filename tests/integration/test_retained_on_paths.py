@@ -31,7 +31,7 @@ def test_values_need_the_grant_of_topics_and_get_the_name_of_their_sender(net, s
     reload(gateway, changed(gateway.tables, {"route": {"topics": ["shops/#"]}}))
     wait_retained(dc, {f"shop-1/{DOOR}": "closed"}, "+/shops/#")
     gateway.wait_idle(WAIT)
-    assert retained(dc, "+/shops/#") == {f"shop-1/{DOOR}": "closed"} and gateway.total("dead_lettered") == 0
+    assert retained(dc, "+/shops/#") == {f"shop-1/{DOOR}": "closed"} and gateway.total("dead_lettered") == 0  # once
 
 
 def test_a_wider_grant_copies_the_values_that_were_refused(net, sites):

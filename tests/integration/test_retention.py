@@ -3,7 +3,7 @@ reserve."""
 from harness import readers, writers
 from harness.disks import alarm_codes, free_bytes, needs_root, small_disk  # noqa: F401
 from harness.node import MIB, bytes_below
-from harness.waiting import holds_for, wait_until
+from harness.waiting import eventually, holds_for, wait_until
 
 
 def files_status(node):
@@ -67,7 +67,7 @@ def test_a_category_over_its_quota_waits_and_the_others_go_on(net):
         wait_until(lambda: (folder / "greedy_current").readlink().name != current, 20, far.log)
     assert len(set(taken)) == 20_000
     wait_until(lambda: "quota_used_up" not in alarm_codes(far), 10)
-    assert files_status(far)["over_quota"] == 0
+    assert files_status(far)["over_quota"] == 0  # once
     net.wait_drained(flush=False)
     net.stop()
 
@@ -84,7 +84,10 @@ def test_categories_that_are_held_leave_the_window_to_the_others(net):
             for part in range(2):
                 writers.append_lines(node.source_dir / f"greedy{n}/{part}.log", f"g{n}.{part}", 0, 1000)
         wait_until(lambda node=node: node.status()["agent"]["held_lanes"] == 6, 60, lambda node=node: str(node.status()["agent"]))
-        assert node.status()["agent"]["taken_back_bytes"] > 0
+
+        @eventually
+        def _():
+            assert node.status()["agent"]["taken_back_bytes"] > 0
         for turn in range(3):
             writers.append_lines(node.source_dir / f"modest{turn}/1.log", "m", 0, 3000)
             wait_until(lambda place=place, turn=turn: len(readers.lines_so_far(place.events_dir, f"modest{turn}")) == 3000, 20,
@@ -108,7 +111,11 @@ def test_categories_that_are_held_leave_the_window_to_the_others(net):
                 readers.check_once([every], {f"g{n}.{part}": 1000 for part in range(2)})
             wait_until(lambda node=node: node.status()["agent"]["held_lanes"] == 0, 20)
             node.wait_idle(flush=False)
-            assert node.route("all")["delivered"] == 21_000 and node.route("all")["duplicate"] == 0
+
+            @eventually
+            def _():
+                assert node.route("all")["delivered"] == 21_000
+            assert node.route("all")["duplicate"] == 0  # once
     net.stop()
 
 
@@ -152,7 +159,10 @@ def test_a_consumer_that_never_comes_cannot_take_the_reserve(net, small_disk):
     far.write_config()
     far.start()
     net.wait_drained(60, written={"s": 30_000}, flush=False)
-    assert far.total("delivered") == 30_000
-    assert files_status(far)["over_max_chunks"] > 0
+
+    @eventually
+    def _():
+        assert far.total("delivered") == 30_000
+        assert files_status(far)["over_max_chunks"] > 0
     wait_until(lambda: "disk_full" not in alarm_codes(far), 10)
     net.stop()

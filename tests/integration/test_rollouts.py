@@ -6,7 +6,7 @@ from harness.disks import small_disk  # noqa: F401
 from harness.fleet_verbs import must, run
 from harness.managed import TEMPLATE, wait_alarm
 from harness.pki import Pki
-from harness.waiting import holds_for, wait_until
+from harness.waiting import eventually, holds_for, wait_until
 import pytest
 
 
@@ -24,7 +24,7 @@ def test_a_good_plan_reaches_all_and_a_wrong_address_stops_at_the_first(shops):
     shops.write(*gateways)
     good = shops.roll_out(gateways, site="007", soak="1s")
     shops.wait_phases("done", "done", "done")
-    assert [site_of(one) for one in gateways] == ["007"] * 3
+    assert [site_of(one) for one in gateways] == ["007"] * 3  # once
     assert sorted(row["wave"] for row in shops.places()) == [1, 2, 3]
     assert must(manager, "fleet", "apply", text=good)["data"][0]["state"] == "finished"
 
@@ -59,7 +59,7 @@ def test_a_gateway_that_missed_three_plans_takes_the_newest_and_blocks_no_wave(s
     holds_for(lambda: shops.phases() == ["done", "pending"], 3)
     must(shops.manager, "fleet", "resume", "shops")
     shops.wait_phases("done", "done")
-    assert site_of(absent) == site_of(present) == "four"
+    assert site_of(absent) == site_of(present) == "four"  # once
     _, planned = must(absent, "config", "history")["data"]
     assert (planned["origin"], planned["detail"]) == ("apply", "fleet plan")
 
@@ -74,7 +74,10 @@ def test_a_replacement_gets_the_plan_of_its_name(shops):
     shops.start_agent(new)
     wait_until(lambda: (new.status_or_none() or {}).get("site") == "planned", 60)
     shops.wait_phases("done", "pending")
-    assert shops.rollout()["done"] == 1
+
+    @eventually
+    def _():
+        assert shops.rollout()["done"] == 1
 
 
 @pytest.mark.parametrize("whole_machine", [True, False])
@@ -125,10 +128,14 @@ def test_a_local_change_stays_until_a_plan_overwrites_it(shops):
     must(gateway, "config", "apply", "--no-confirm", text=gateway.config_path.read_text() + secret % ("hidden" * 8))
     shops.roll_out([gateway], site="next")
     shops.wait_phases("edited")
-    assert site_of(gateway) == "planned" and shops.rollout()["state"] == "finished"
+    assert site_of(gateway) == "planned"  # once
+
+    @eventually
+    def _():
+        assert shops.rollout()["state"] == "finished"
     shops.roll_out([gateway], "--overwrite", site="next", template=TEMPLATE + secret % "(secret)")
     shops.wait_phases("done")
-    assert site_of(gateway) == "next" and "hidden" * 8 in gateway.config_path.read_text()
+    assert site_of(gateway) == "next" and "hidden" * 8 in gateway.config_path.read_text()  # once
 
 
 def test_a_plan_has_only_the_rights_that_its_gateway_gives(shops):
@@ -180,7 +187,10 @@ def test_a_critical_alarm_or_silence_during_the_soak_time_is_a_failure(shops, sm
     shops.wait_phases("soaking")
     silent.kill()
     shops.wait_phases("lost")
-    assert shops.rollout()["state"] == "stopped"
+
+    @eventually
+    def _():
+        assert shops.rollout()["state"] == "stopped"
 
 
 def test_enrolment_plan_and_revocation_pass_a_relay_with_a_full_disk(shops, small_disk):  # noqa: F811
@@ -197,7 +207,7 @@ def test_enrolment_plan_and_revocation_pass_a_relay_with_a_full_disk(shops, smal
     shops.wait_phases("done", "done")
     must(manager, "fleet", "revoke", "shop-2")
     second.wait_log("upstream_disconnected.*is revoked", 60)
-    assert first.waiting() and not shops.received()
+    assert first.waiting() and not shops.received()  # once
     (relay.data / "ballast").unlink()
     shops.check_delivered()
 

@@ -6,7 +6,7 @@ from harness import fleet, levels, managed, readers
 from harness.fleet_verbs import must, run
 from harness.managed import TEMPLATE, wait_alarm
 from harness.mqtt import Client
-from harness.waiting import holds_for, wait_until
+from harness.waiting import eventually, holds_for, wait_until
 import pytest
 
 MASK = "[[route.filter]]\nmask = '\\d{16}'\n"
@@ -240,9 +240,12 @@ def test_a_late_or_edited_gateway_differs_and_unchanged_ones_need_no_soak_time(s
     shops.roll_out(gateways[:2])
     shops.wait_phases("done", "done")
     wait_alarm(manager, "gateway_differs", "in no group")
-    assert [one["name"] for one in must(manager, "fleet", "list", "--trouble", "differs")["data"]] == ["shop-3"]
-    assert "no_plan" in run(manager, "fleet", "list").stdout and "CSV file" in run(manager, "fleet", "show", "shop-3").stdout
-    assert manager.status()["fleet"]["differing"] == 1
+
+    @eventually
+    def _():
+        assert [one["name"] for one in must(manager, "fleet", "list", "--trouble", "differs")["data"]] == ["shop-3"]
+        assert "no_plan" in run(manager, "fleet", "list").stdout and "CSV file" in run(manager, "fleet", "show", "shop-3").stdout
+        assert manager.status()["fleet"]["differing"] == 1
     shops.roll_out(gateways, soak=None)
     assert shops.wait_phases("done", "done", "soaking")["wave"] == 1
     wait_until(lambda: not fleet.alarms(manager), 60, lambda: fleet.alarms(manager))

@@ -3,6 +3,7 @@ from harness.fleet_scenarios import check_replacement_behind_relay, check_unread
 from harness.fleet_verbs import must, run
 from harness.levels import as_upgraded, finalize
 from harness.managed import TEMPLATE
+from harness.waiting import eventually
 import pytest
 
 
@@ -25,7 +26,10 @@ def test_only_the_gateway_reads_its_secrets_and_a_replacement_stops_nothing(shop
     assert all(path.stat().st_mode & 0o007 == 0 for path in own)
     shops.apply()
     shops.wait_phases("done", "done")
-    assert shops.rollout()["unchanged"] == 2
+
+    @eventually
+    def _():
+        assert shops.rollout()["unchanged"] == 2
 
     replace(shops, gateways[0])
     assert "not encrypted for its key" in shops.wait_phases("done", "pending")["detail"]

@@ -82,7 +82,7 @@ def test_events_are_acknowledged_while_a_piece_of_an_update_is_on_a_slow_way(sho
         wait_until(lambda: shops.manager.status()["fleet"]["requests_ok"] > before)
         shops.write(gateway, count=1)
         wait_until(lambda: gateway.total("delivered") == 2, 60)
-        assert gateway.status()["fleet"]["update_bytes"] == 0
+        assert gateway.status()["fleet"]["update_bytes"] == 0  # once
         way.say("rate 0")
         assert fetched.result()[0] == 200
 

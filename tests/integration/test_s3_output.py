@@ -15,12 +15,12 @@ from harness.pki import Pki
 from harness.reloads import reload
 from harness.s3 import events, payloads, upload
 from harness.s3_model import error
-from harness.waiting import holds_for, wait_until
+from harness.waiting import eventually, holds_for, wait_until
 
 
 def wait_refusal(node, cause):
     wait_until(lambda: cause in alarms(node).get("upstream_refuses", ""), 40, lambda: alarms(node))
-    assert node.waiting() and node.total("dead_lettered") == 0
+    assert node.waiting() and node.total("dead_lettered") == 0  # once
 
 
 def crash_during_upload(fake_s3, node, line, stored=True):
@@ -87,7 +87,11 @@ def test_an_object_in_a_day_that_readers_have_left_does_not_count(fake_s3):
     append(node.source_dir / "clicks.log", "a\n")
     wait_refusal(node, "clock")
     wait_total(node.restart(), "delivered", 1)
-    assert payloads(events(node, "read", "clicks", "--after", position).stdout) == ["a"] and node.total("maybe_duplicate") > 0
+    assert payloads(events(node, "read", "clicks", "--after", position).stdout) == ["a"]
+
+    @eventually
+    def _():
+        assert node.total("maybe_duplicate") > 0
 
 
 def test_the_success_of_another_web_server_delivers_nothing(fake_s3):

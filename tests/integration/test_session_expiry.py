@@ -45,11 +45,11 @@ def test_the_absence_before_a_restart_counts(net, clock):
     node.stop()
     clock.set("+100d")
     node.launch(**environment).wait_ready()
-    assert node.status()["mqtt"]["sessions"] == 2
+    assert node.status()["mqtt"]["sessions"] == 2  # once
     clock.set("+111d")
     # The operator has written the value of the default, so it is a choice.
     wait_until(lambda: drops(node) == [("session_expired_by_setting", "session pump", 20)], 30, lambda: str(drops(node)))
-    assert Session(node.mqtt_port, "later").connack.present and "mqtt_session_expired" not in alarm_codes(node)
+    assert Session(node.mqtt_port, "later").connack.present and "mqtt_session_expired" not in alarm_codes(node)  # once
 
 
 @pytest.mark.parametrize("change", [reload, lambda node: node.restart()], ids=["reload", "restart"])
@@ -61,7 +61,7 @@ def test_a_new_setting_applies_to_offline_sessions_of_version_3(net, change):
     node.write_config()
     change(node)
     wait_until(lambda: expiry_of(node, "old") == 90 * DAY, 10)
-    assert expiry_of(node, "new") == 3600
+    assert expiry_of(node, "new") == 3600  # once
 
 
 @needs_faketime

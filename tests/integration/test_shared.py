@@ -38,7 +38,7 @@ def test_a_group_shares_evenly_and_inherits_from_a_member_that_ends(net):
     for n in (1, 2):
         mqtt.Client(node.mqtt_port, f"m{n}", version=5, clean=True).close()
     wait_until(lambda: len(set(last.payloads())) == 300, 20, lambda: f"{len(last.messages)} {node.status()['mqtt']}")
-    assert node.status()["mqtt"]["dropped_session_ended"] == 0
+    assert node.status()["mqtt"]["dropped_session_ended"] == 0  # once
     last.close()
     sender.close()
     net.stop()

@@ -9,7 +9,7 @@ from paho.mqtt.properties import Properties
 from harness import mqtt
 from harness.forms import long_form
 from harness.shops import DOOR, SHOPS, Shops, expect, link_of, wait_subscribed
-from harness.waiting import wait_until
+from harness.waiting import eventually, wait_until
 
 WORKERS = {"workers": 4}
 NUMBERS = [b"%d" % number for number in range(200)]
@@ -167,8 +167,11 @@ def test_messages_without_a_subscriber_are_shown(shops):
     gateway = shops.gateway(dc, subscribe=())
     publish_all(clean_client(shops, gateway), NUMBERS[:7])
     wait_number(dc, "link_messages_without_subscriber", 7)
-    assert "no subscriber: 7 messages from links" in dc.command("audit", "-c", str(dc.config_path)).stdout
-    assert json.loads(dc.command("audit", "--json", "-c", str(dc.config_path)).stdout)["without_subscriber"] == 7
+
+    @eventually
+    def _():
+        assert "no subscriber: 7 messages from links" in dc.command("audit", "-c", str(dc.config_path)).stdout
+        assert json.loads(dc.command("audit", "--json", "-c", str(dc.config_path)).stdout)["without_subscriber"] == 7
 
 
 @pytest.mark.parametrize("replaced", [False, True])

@@ -8,7 +8,7 @@ from harness import wire
 from harness.disks import needs_root
 from harness.node import resident
 from harness.transports import alive, open_tcp, read
-from harness.waiting import wait_until
+from harness.waiting import eventually, wait_until
 
 pytestmark = [needs_root, pytest.mark.skipif(shutil.which("fsfreeze") is None, reason="needs fsfreeze")]
 MIB = 1024 * 1024
@@ -99,7 +99,10 @@ def test_who_only_listens_is_answered_while_the_disk_hangs(node, disk):
                 unsent = unsent[sender.send(unsent):]
         return node.status()["mqtt"]["limit_journal"]
     wait_until(held_back, 30, node.status)
-    assert node.status()["mqtt"]["limit_journal"] == 1
+
+    @eventually
+    def _():
+        assert node.status()["mqtt"]["limit_journal"] == 1
     for _ in range(5):
         assert alive(listener)
     disk.go_on()

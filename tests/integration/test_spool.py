@@ -6,7 +6,7 @@ import signal
 import pytest
 from harness import mqtt, readers, writers
 from harness.node import files_below
-from harness.waiting import wait_until
+from harness.waiting import eventually, wait_until
 
 
 def segments(node):
@@ -65,7 +65,10 @@ def test_s2_one_flipped_bit(net):
     far.start()
     wait_until(lambda: relay.status_or_none() and relay.status()["spool"][0]["quarantined"] == 1, 20, relay.status)
     wait_until(lambda: relay.route("all")["queued"] == 0, 20)
-    assert any(a["code"] == "records_quarantined" for a in relay.status()["alarms"])
+
+    @eventually
+    def _():
+        assert any(a["code"] == "records_quarantined" for a in relay.status()["alarms"])
     received = readers.lines(far.events_dir, "clicks")
     assert 0 < len(received) < 3000
     numbers = [int(line.split(b" ")[1]) for line in received]
@@ -188,7 +191,10 @@ def test_what_a_renamed_route_or_a_dropped_target_leaves_is_told(net):
     told = orphaned(relay)
     assert list(told) == ["spool all"] and "records" in told["spool all"], told
     relay.wait_log("alarm_raised code=spool_orphaned about=\"spool all\"")
-    assert "spool_orphaned" in relay.command("status", "-c", str(relay.config_path)).stdout
+
+    @eventually
+    def _():
+        assert "spool_orphaned" in relay.command("status", "-c", str(relay.config_path)).stdout
     relay.stop()
     # Another target than the one that it waits for.
     relay.tables["route"][0]["name"] = "all"
@@ -286,7 +292,10 @@ def test_dead_letters_of_a_stopped_node(net):
     wait_until(lambda: readers.lines(far.events_dir, "surplus"), 20)
     net.wait_drained()
     assert readers.lines(far.events_dir, "surplus") == [writers.line("r", 0)[:-1]]
-    assert edge.status()["dead_letters"][0]["dropped"] == 1
+
+    @eventually
+    def _():
+        assert edge.status()["dead_letters"][0]["dropped"] == 1
     net.stop()
 
 
@@ -316,9 +325,9 @@ def test_spool_verbs_as_json_and_the_alarm_that_repair_ends(net):
         assert {"name", "segments", "released_below"} <= set(json.loads(done.stdout)["data"][0])
     relay.start()
     wait_until(lambda: relay.status_or_none(), 10)
-    assert not [a for a in relay.status()["alarms"] if a["code"] == "records_quarantined"]
-    assert relay.status()["spool"][0]["quarantined"] == 1, "the count stays"
-    assert relay.command("spool", "list", "--route", "nonsense", "-c", str(relay.config_path)).returncode != 0
+    assert not [a for a in relay.status()["alarms"] if a["code"] == "records_quarantined"]  # once
+    assert relay.status()["spool"][0]["quarantined"] == 1, "the count stays"  # once
+    assert relay.command("spool", "list", "--route", "nonsense", "-c", str(relay.config_path)).returncode != 0  # once
     net.stop()
 
 

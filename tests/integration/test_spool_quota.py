@@ -90,7 +90,7 @@ def test_drop_newest_keeps_what_came_first(net):
     assert len(received) + row["dropped"] == count == row["delivered"] + row["dropped"]
     # The last gap marker follows the last queued event.
     wait_until(lambda: far.status()["receiver"]["gap_events"] >= row["dropped"], 20, far.status)
-    assert far.status()["receiver"]["gap_events"] == row["dropped"]
+    assert far.status()["receiver"]["gap_events"] == row["dropped"]  # once
     net.stop()
 
 

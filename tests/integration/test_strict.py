@@ -3,7 +3,7 @@ receivers. Beside it `fast`, which counts possible duplicates."""
 import time
 
 from harness import readers, writers
-from harness.waiting import wait_until
+from harness.waiting import eventually, wait_until
 
 CATEGORY = "clicks"
 
@@ -54,7 +54,7 @@ def test_nothing_is_lost_and_nothing_published_twice(net, rng, full):
         # The edge is drained when one receiver has published; the others receive the decision after that. If
         # the stream has closed meanwhile, they drop its batches within two minutes.
         wait_until(lambda one=one: one.status()["receiver"]["staged_batches"] == 0, 140, "something stays staged")
-        assert one.status()["receiver"]["staged_lost"] == 0
+        assert one.status()["receiver"]["staged_lost"] == 0  # once
     edge.balanced()
     net.stop()
 
@@ -126,7 +126,10 @@ def test_an_owner_that_will_never_come_back_is_given_up_by_hand(net, rng):
     done = edge.command("upstream", "forget", "next", gone.link, "--yes", "--socket", edge.tables["api"]["socket"])
     assert done.returncode == 0 and "maybe_duplicate" in done.stdout, done
     wait_until(lambda: edge.idle() and not waits(edge), 60, lambda: edge.status()["upstreams"])
-    assert edge.status()["upstreams"][0]["given_up_batches"] > 0
+
+    @eventually
+    def _():
+        assert edge.status()["upstreams"][0]["given_up_batches"] > 0
     all_lines = [line for of in lines(far) for line in of]
     count = sum(written.values())
     assert len(set(all_lines)) == count, "something is lost"

@@ -10,7 +10,7 @@ from harness import mqtt
 from harness.appending import alarms, append, text_of
 from harness.output_servers import Rsyslog, line, wait_arrived
 from harness.pki import Authority
-from harness.waiting import holds_for, wait_until
+from harness.waiting import eventually, holds_for, wait_until
 
 
 @pytest.mark.parametrize("envelope", [False, True])
@@ -46,7 +46,10 @@ def test_the_next_server_gets_the_events_that_a_frozen_one_has_not_read(net, req
     lines = [line("a", number, "x" * 1000) for number in range(3000)]
     append(edge.source_dir / "a.log", text_of(lines))
     wait_arrived(second, "a", lines, edge.start())
-    assert edge.total("maybe_duplicate") > 0
+
+    @eventually
+    def _():
+        assert edge.total("maybe_duplicate") > 0
 
 
 def test_a_frozen_server_raises_an_alarm_and_gets_each_event_once(net, request):

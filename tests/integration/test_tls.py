@@ -11,7 +11,7 @@ from harness import wire
 from harness.pki import Authority
 from harness.tls_gateway import WAIT, authority, counters, gateway, library_has_tls_13, publish, reload, session  # noqa: F401
 from harness.transports import alive, client_context, open_tcp, open_tls, read_all
-from harness.waiting import wait_until
+from harness.waiting import eventually, wait_until
 
 
 def test_versions(gateway, authority):
@@ -40,7 +40,7 @@ def test_a_client_that_does_not_know_the_authority_refuses_us(gateway, authority
     ok, _ = publish(node, other)
     assert not ok
     wait_until(lambda: counters(node)["tls_failures"] == 1, WAIT)
-    assert counters(node)["messages_in"] == 0
+    assert counters(node)["messages_in"] == 0  # once
     node.wait_log("the peer refused: our certificate was issued by a different CA")
 
 
@@ -189,7 +189,10 @@ def test_a_receiver_tells_who_fails_to_shake_hands_on_its_link(net, authority, p
     edge.start(WAIT)
     said = far.wait_log(r" info tls_handshake_failed listener=(\S+) peer=127.0.0.1:\d+ reason=\"(.*)\"", WAIT)
     assert said[1] == far.link and "CA" in said[2], said[0]
-    assert far.status()["receiver"]["tls_failures"] >= 1
+
+    @eventually
+    def _():
+        assert far.status()["receiver"]["tls_failures"] >= 1
     net.stop()
 
 

@@ -16,7 +16,7 @@ from harness.forms import cases
 from harness.net import Net
 from harness.node import resident
 from harness.transports import PING, UPGRADE, frame, gateway_of_each_kind, open_stream
-from harness.waiting import wait_until
+from harness.waiting import eventually, wait_until
 from harness.wire import PUBACK, PUBCOMP, PUBREC, PUBREL, ack, connect, pingreq, publish, subscribe
 
 MIB = 1024 * 1024
@@ -253,7 +253,10 @@ def test_who_writes_too_slowly_has_the_time_that_everybody_has(node, others):
         assert others()
         return counters(node)["connections"] == others.count
     wait_until(all_ended, 10 * CONNECT_SECONDS)
-    assert more(node, before, "keep_alive_timeouts") == len(silent)
+
+    @eventually
+    def _():
+        assert more(node, before, "keep_alive_timeouts") == len(silent)
     for one in silent:
         assert one.expect("disconnect").reason == 0x8D
     for one in late + silent:

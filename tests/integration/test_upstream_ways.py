@@ -43,11 +43,11 @@ def test_each_protocol_goes_through_a_proxy(net, program, tmp_path):
         writers.append(edge.source_dir / "clicks/a.log", b"one\n")
         cause = f"proxy 127.0.0.1:{proxy.port}: CONNECT refused: 407"
         wait_until(lambda: all(cause in one["receivers"][0]["last_error"] for one in edge.status()["upstreams"]), 20, cause)
-        assert "horse" not in edge.log() + edge.command("config", "show", "-c", str(edge.config_path)).stdout
+        assert "horse" not in edge.log() + edge.command("config", "show", "-c", str(edge.config_path)).stdout  # once
         reload(edge, {**edge.tables, "upstream": [{"name": name, **keys} for name, keys in upstreams("p%40ss").items()]})
         wait_total(edge, "delivered", 3)
         edge.wait_idle()
-        assert edge.total("maybe_duplicate") == 0
+        assert edge.total("maybe_duplicate") == 0  # once
         assert wait_until(subscriber.payloads) == [b"one"]
         assert [request.body for request in hook.requests] == [b"one\n"]
         assert len(readers.lines(far.events_dir, "clicks")) == 1

@@ -14,7 +14,7 @@ import pytest
 from harness import foreign_broker, mqtt, writers
 from harness.net import QUICK_AGENT, Net
 from harness.pki import Authority
-from harness.waiting import holds_for, patience, wait_until
+from harness.waiting import eventually, holds_for, patience, wait_until
 
 
 class Site:
@@ -83,7 +83,10 @@ def test_oversize_messages_are_the_only_dead_letters(site, limit, version):
             here.publish(f"up/long/{n}", b"x" * 2000, 1, wait=False)
         here.publish("up/a", payload, 1, wait=False)
     wait_until(lambda: site.node.route("hq")["delivered"] == 180, 60, lambda: site.node.route("hq"))
-    assert site.node.route("hq")["dead_lettered"] == 20
+
+    @eventually
+    def _():
+        assert site.node.route("hq")["dead_lettered"] == 20
     wait_until(lambda: list(dict.fromkeys(there.payloads())) == numbers(180), 20, there.payloads)
 
 

@@ -20,7 +20,7 @@ from harness.fleet_verbs import must  # noqa: E402
 from harness.mqtt import Client  # noqa: E402
 from harness.net import Net  # noqa: E402
 from harness.node import binary  # noqa: E402
-from harness.waiting import wait_until  # noqa: E402
+from harness.waiting import eventually, wait_until  # noqa: E402
 import program  # noqa: E402
 import release  # noqa: E402
 import roots  # noqa: E402
@@ -151,7 +151,10 @@ def test_a_wrong_address_reverts_on_the_first_and_stops_the_rollout(shops):
     shops.wait_phases("applying", "pending")
     shops.sell()
     shops.wait_phases("reverted", "pending", seconds=300)
-    assert shops.rollout()["state"] == "stopped"
+
+    @eventually
+    def _():
+        assert shops.rollout()["state"] == "stopped"
     shops.check_sales()
 
 

@@ -186,7 +186,7 @@ def test_the_settings_follow_a_renamed_card_and_an_absent_one_is_named(gateway, 
 
     gateway.must("config", "apply", "--no-confirm", text=static + '[[system.interface]]\nname = "enp9s0"\n')
     machine.wait(lambda: differences(gateway), "the alarm", machine.seconds() + LIMIT)
-    assert [text.split(";")[0] for text in differences(gateway)] == ["interface enp9s0: its card is absent"]
+    assert [text.split(";")[0] for text in differences(gateway)] == ["interface enp9s0: its card is absent"]  # once
     machine.wait(lambda: "Configured cards that are absent" in machine.serial(), "the console", machine.seconds() + LIMIT)
     orders.send()
     orders.assert_delivered()

@@ -97,7 +97,8 @@ def test_the_key_of_a_consumer_reads_only_its_categories(admin, tmp_path):
     assert admin.run("publish", "clicks/1", "hello").returncode == 0
     admin.machine.wait(lambda: ssh("events", "read", "clicks").stdout == "hello\n", "the event", admin.machine.seconds() + 20)
     assert ssh("posthouse", "events", "confirm", "clicks", "--consumer", "job", "end").returncode == 0
-    assert [ssh("events", "read", "other").returncode, ssh("status").returncode, ssh("version", user="admin").returncode] == [1, 2, 255]
+    assert [ssh("events", "read", "other").returncode, ssh("status").returncode,
+            ssh("version", user="admin").returncode] == [1, 2, 255]  # once
     apply(admin, stores)
     assert ssh("version").returncode == 255
     apply(admin, BASE)
