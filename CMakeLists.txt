@@ -2,7 +2,7 @@
 # *_test.cc files become the test program `<floor>_<room>_test`. A room links only to rooms of lower floors, so a source
 # file with a wrong include does not link either; `tools/dev lint` checks the includes themselves.
 cmake_minimum_required(VERSION 3.25)
-project(posthouse VERSION 0.4.0 LANGUAGES CXX)
+project(posthouse VERSION 0.5.0 LANGUAGES CXX)
 
 set(CMAKE_CXX_STANDARD 23)
 set(CMAKE_CXX_STANDARD_REQUIRED ON)
@@ -78,6 +78,9 @@ find_package(PkgConfig REQUIRED)
 pkg_check_modules(SYSTEMD REQUIRED IMPORTED_TARGET libsystemd)
 pkg_check_modules(ZSTD REQUIRED IMPORTED_TARGET libzstd)
 pkg_check_modules(LIBCRYPTO REQUIRED IMPORTED_TARGET libcrypto>=3)
+pkg_check_modules(LZ4 REQUIRED IMPORTED_TARGET liblz4)
+pkg_check_modules(SNAPPY REQUIRED IMPORTED_TARGET snappy)
+pkg_check_modules(IDN REQUIRED IMPORTED_TARGET libidn)
 pkg_check_modules(RE2 REQUIRED IMPORTED_TARGET re2)
 pkg_check_modules(RDKAFKA REQUIRED IMPORTED_TARGET rdkafka>=2)
 pkg_check_modules(YAML REQUIRED IMPORTED_TARGET yaml-0.1)
@@ -123,14 +126,15 @@ endfunction()
 include(tools/precompiled.cmake)
 
 # Libraries that each room needs.
-set(PH_USES_base fmt::fmt spdlog::spdlog PkgConfig::ZLIB)
+set(PH_USES_base fmt::fmt spdlog::spdlog PkgConfig::ZLIB PkgConfig::ZSTD PkgConfig::LIBCRYPTO)
 set(PH_USES_codec_link PkgConfig::ZSTD PkgConfig::ZLIB)
 set(PH_USES_codec_event ph_codec_json)
 set(PH_USES_codec_http Boost::headers)
 set(PH_USES_codec_json Boost::headers)
 set(PH_USES_core_link PkgConfig::RE2)
 set(PH_USES_core_filter PkgConfig::RE2)
-set(PH_USES_core_intake ph_core_filter PkgConfig::ZSTD)
+set(PH_USES_core_intake ph_core_filter PkgConfig::LZ4 PkgConfig::SNAPPY)
+set(PH_USES_core_security PkgConfig::IDN)
 set(PH_USES_core_agent PkgConfig::RE2 ph_core_filter)
 set(PH_USES_core_settings tomlplusplus::tomlplusplus PkgConfig::RE2 ph_core_security ph_core_agent ph_core_fleet ph_core_link)  # they check parts of the file
 set(PH_USES_core_migrate Boost::headers ph_core_security)
