@@ -23,7 +23,8 @@ struct Diagnostic {
   Severity severity = Severity::error;
   Place place;
   std::string message;
-  std::string hint;  // how to fix it; may be empty
+  std::string hint;     // how to fix it; may be empty
+  bool unsafe = false;  // an error from Diagnostics::unsafe()
 
   /// "posthouse.toml:12:1: error: unknown key `lin_max` in [agent]; did you mean `line_max`?"
   std::string to_string(std::string_view file) const;
@@ -37,6 +38,11 @@ class Diagnostics {
   void error(Place place, std::string message, std::string hint = {}) {
     ++errors_;
     add({Severity::error, place, std::move(message), std::move(hint)});
+  }
+  /// Reports an error in a file that could run, but would permit more than it says.
+  void unsafe(Place place, std::string message, std::string hint) {
+    ++errors_;
+    add({Severity::error, place, std::move(message), std::move(hint), true});
   }
   void warning(Place place, std::string message, std::string hint = {}) {
     add({Severity::warning, place, std::move(message), std::move(hint)});
