@@ -1,32 +1,41 @@
-// DataLevel: the oldest release that can read a data directory. A node stores and advertises only the formats of its
-// level, so an upgraded node can be rolled back until its operator finalizes (store/docs/disk_formats.md).
+// DataLevel: the oldest release that can read a data directory. A program knows two levels: that of the previous
+// release, and its own. A node stores and advertises only the formats of its level, so an upgraded node can be rolled
+// back until its operator finalizes (store/docs/disk_formats.md).
 #pragma once
 
 #include <cstdint>
-#include <iterator>
+#include <cstring>
 #include <optional>
+#include <string>
 #include <string_view>
 
 namespace ph {
 
 /// Only the names are stored and sent.
-enum class DataLevel : uint8_t { v0_2_0, v0_3_0, v0_4_0 };
-inline constexpr std::string_view kDataLevelNames[] = {"0.2.0", "0.3.0", "0.4.0"};
-
-/// The level of a directory without a marker: releases before 0.3.0 wrote none.
-inline constexpr DataLevel kUnmarkedLevel = DataLevel::v0_2_0;
-inline constexpr DataLevel kCurrentLevel = DataLevel::v0_4_0;
-static_assert(static_cast<size_t>(kCurrentLevel) + 1 == std::size(kDataLevelNames));
+enum class DataLevel : uint8_t {
+  /// The previous level, for a directory that had a lower one. It has all formats of that level. But its operator has
+  /// never agreed to the rules that delete data, and a rollback would not bring that data back, so these still wait.
+  raised,
+  v0_4_0,
+  v0_5_0,
+};
+inline constexpr DataLevel kPreviousLevel = DataLevel::v0_4_0;
+inline constexpr DataLevel kCurrentLevel = DataLevel::v0_5_0;
 
 constexpr std::string_view level_name(DataLevel level) {
-  return kDataLevelNames[static_cast<size_t>(level)];
+  return level == kCurrentLevel ? "0.5.0" : "0.4.0";
 }
 
-/// Returns nullopt for other texts, such as the level of a later release.
-constexpr std::optional<DataLevel> parse_data_level(std::string_view name) {
-  for (size_t i = 0; i < std::size(kDataLevelNames); ++i)
-    if (kDataLevelNames[i] == name) return static_cast<DataLevel>(i);
-  return std::nullopt;
+/// Returns true if `version` is older than `other`.
+inline bool is_older(std::string_view version, std::string_view other) {
+  return ::strverscmp(std::string(version).c_str(), std::string(other).c_str()) < 0;
+}
+
+/// Returns `raised` for each name below the previous level, and nullopt for the level of a later release.
+inline std::optional<DataLevel> parse_data_level(std::string_view name) {
+  for (const DataLevel level : {kPreviousLevel, kCurrentLevel})
+    if (name == level_name(level)) return level;
+  return is_older(name, level_name(kPreviousLevel)) ? std::optional(DataLevel::raised) : std::nullopt;
 }
 
 }  // namespace ph

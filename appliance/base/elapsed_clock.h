@@ -3,7 +3,6 @@
 // something only together with the id of its clock. Pure; node/clock_keeper.h stores it. Threads: any.
 #pragma once
 
-#include <atomic>
 #include <cstdint>
 #include <optional>
 
@@ -50,14 +49,9 @@ class ElapsedClock {
   /// Returns the time since a reading, which is never negative; nullopt for the reading of another node.
   std::optional<Age> since(Reading reading, Instant now) const;
 
-  /// Returns true if readings may be stored and sent. That needs the data level 0.4.0.
-  bool enabled() const { return enabled_.load(std::memory_order_relaxed); }
-  void enable(bool on) { enabled_.store(on, std::memory_order_relaxed); }
-
  private:
   const Reading start_;
   const Instant started_;
-  std::atomic<bool> enabled_{false};
 };
 
 /// Returns the time from one count of milliseconds to another, limited to between zero and a century. A wrong clock or

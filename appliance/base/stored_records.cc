@@ -47,8 +47,7 @@ consteval bool names_repeat() {
 consteval std::string_view inconsistent_kind() {
   for (const Kind& each : declared::kKinds) {
     const bool covered = each.version.of.empty() || kind(each.version.of).version.number != 0;
-    const bool has_level = !each.needs || (!feature_row(*each.needs).waits.empty() &&
-                                           level_name(feature_row(*each.needs).since) == each.since);
+    const bool has_level = !each.needs || level_name(feature_row(*each.needs).since) == each.since;
     const bool taken_for_row =
         each.where.place == Place::store && std::string_view(each.where.prefix).starts_with(kLastingRows);
     if (!covered || !has_level || taken_for_row) return each.name;

@@ -7,6 +7,7 @@
 #include <memory>
 
 #include "base/counted.h"
+#include "base/data_level.h"
 #include "base/printable.h"
 #include "cli/cli.h"
 #include "cli/helper.h"
@@ -40,7 +41,7 @@ bool any_member(std::string_view document, bool (*test)(const boost::json::objec
   return found;
 }
 
-/// Returns an empty object for a node of release 0.3.0.
+/// Returns an empty object for a member that does not answer.
 boost::json::object preview_of(const boost::json::object& row) {
   const boost::json::value* const preview = row.if_contains("preview");
   return preview && preview->is_object() ? preview->get_object() : boost::json::object();
@@ -115,7 +116,7 @@ std::optional<std::string> ask_for_previews(const NodeOptions& o, int& code) {
   }
 }
 
-/// Asks only on a terminal, because scripts of earlier releases call the verb without a flag.
+/// Asks only on a terminal, so that scripts and fleets can finalize.
 int finalize_upgrade(const UpgradeOptions& o) {
   int code = kDone;
   const auto states = ask_for_previews(o, code);
@@ -136,9 +137,10 @@ int finalize_upgrade(const UpgradeOptions& o) {
 
 host::HelperAnswer check_rollback_of(const std::string& config, const std::string& version) {
   // A mistyped version or directory must not get the answer "possible".
-  if (!host::is_release(version))
-    return host::refusal(
-        kInvalid, "VERSION: '" + printable(version) + "' is no release known to this program; write it like 0.2.0");
+  if (!parse_data_level(version))
+    return host::refusal(kInvalid, "VERSION: '" + printable(version) +
+                                       "' is no release known to this program; write it like " +
+                                       std::string(level_name(kPreviousLevel)));
   const auto text = io::read_config_text(config);
   if (!text) return host::refusal(kInvalid, text.error().to_string());
   const settings::Outcome parsed = settings::parse(*text, io::host_name());
@@ -176,9 +178,9 @@ void add_upgrade_verbs(CLI::App& app, int& code) {
       "Exit: 0 finalized, or possible with --dry-run; 1 refused or incomplete; 2 invalid arguments or configuration.");
   finalize->callback([o, &code] { code = finalize_upgrade(*o); });
 
-  CLI::App* check =
-      group->add_subcommand("check-rollback", "check that an older release can use the data and settings of this node");
-  check->add_option("VERSION", o->version, "the older release, such as 0.2.0")->required();
+  CLI::App* check = group->add_subcommand("check-rollback",
+                                          "check that the previous release can use the data and settings of this node");
+  check->add_option("VERSION", o->version, "the previous release, such as 0.4.0")->required();
   check->add_option("-c,--config", o->config, "configuration file");
   check->add_flag("--json", o->json, "as JSON");
   check->footer(

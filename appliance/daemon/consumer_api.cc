@@ -7,7 +7,6 @@
 #include <array>
 #include <cerrno>
 
-#include "base/release_features.h"
 #include "service/consumers/chunks_api.h"
 #include "service/consumers/cluster_store.h"
 #include "service/consumers/consumers_api.h"
@@ -37,8 +36,7 @@ std::optional<http::Response> refuse_other_routes(const http::Request& /*request
 struct ConsumerApi::Parts {
   Parts(const node::Ports& ports, const node::Assembly& assembly)
       : leases(ports.loop, assembly.storage().committer(), assembly.storage().consumers()),
-        disks(ports.loop, ports.store, assembly.storage().committer(), assembly.peers(),
-              [&assembly] { return level_has(assembly.storage().data_level(), ReleaseFeature::member_disks); }),
+        disks(ports.loop, ports.store, assembly.storage().committer(), assembly.peers()),
         context{ports.loop,
                 jobs,
                 ports.files,

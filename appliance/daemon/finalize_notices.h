@@ -8,7 +8,6 @@
 
 #include "base/data_level.h"
 #include "base/time.h"
-#include "core/settings/settings.h"
 
 namespace ph {
 
@@ -18,10 +17,8 @@ class FinalizeNotices {
 
   /// Finds or records the time of the upgrade. It is the time of an empty file in the data directory, which has no
   /// format, and which older releases ignore.
-  void start(const settings::Settings& settings, DataLevel level, WallTime now);
-  /// Logs the settings that lack their effect.
-  static void log_settings(const settings::Settings& settings, DataLevel level);
-  std::vector<std::string> list(const settings::Settings& settings, DataLevel level, WallTime now) const;
+  void start(const std::string& data_dir, DataLevel level, WallTime now);
+  std::vector<std::string> list(DataLevel level, WallTime now) const;
 
  private:
   std::optional<WallTime> upgraded_at_;

@@ -29,8 +29,7 @@ FleetDesk::FleetDesk(const FleetParts& parts, fleet::KeptReceipts& receipts)
       desk_(std::make_unique<fleet::Desk>(
           fleet::Desk::Parts{tables_, parts.assembly.storage().gateways(), parts.ports.crypto, parts.jobs, enrolments_,
                              parts.revocations, [this]() -> const settings::Fleet& { return parts_.in_use().fleet; },
-                             [this] { return parts_.update_files(); },
-                             [this] { return parts_.assembly.storage().data_level(); }, host::reseal_for})) {
+                             [this] { return parts_.update_files(); }, host::reseal_for})) {
   desk_->records().add_check([this](const fleet::Row& row, std::vector<fleet::Difference>& to) {
     identities_->add_differences(row.name(), to);
   });

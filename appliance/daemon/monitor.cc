@@ -76,7 +76,8 @@ void Monitor::start(OfApi api) {
   if (io::is_appliance())
     if (const auto versions = update::Versions::load("/var/lib/posthouse-system"); versions.failed_update())
       failed_update_ = versions.failed_update()->version;
-  finalize_notices_.start(*parts_.assembly.settings(), parts_.assembly.storage().data_level(), parts_.loop.wall_now());
+  finalize_notices_.start(parts_.assembly.settings()->node.data_dir, parts_.assembly.storage().data_level(),
+                          parts_.loop.wall_now());
   history_.load(parts_.loop.wall_now());
   incidents_.load(parts_.store, parts_.loop.wall_now());
   paths_watch_ = parts_.assembly.events().watch([this](bool open) {
@@ -92,7 +93,6 @@ void Monitor::start(OfApi api) {
 }
 
 void Monitor::note_reload(std::string error) {
-  if (error.empty()) FinalizeNotices::log_settings(*parts_.assembly.settings(), parts_.assembly.storage().data_level());
   reloads_ = {reloads_.reloads + 1, std::move(error)};
 }
 
@@ -181,8 +181,7 @@ admin::Status Monitor::status() {
   s.process.uptime_seconds = uptime_seconds();
   s.process.data_level = level_name(parts_.assembly.storage().data_level());
   s.process.awaiting_finalize = host::features_above(parts_.assembly.storage().data_level());
-  s.process.notices = finalize_notices_.list(*parts_.assembly.settings(), parts_.assembly.storage().data_level(),
-                                             parts_.loop.wall_now());
+  s.process.notices = finalize_notices_.list(parts_.assembly.storage().data_level(), parts_.loop.wall_now());
   s.process.reloads = reloads_;
   s.alarms = alarms_.list();
   s.lost = incidents_.losses();

@@ -46,8 +46,8 @@ Result<std::unique_ptr<io::LevelStore>> open_store_copy(port::Files& files, cons
   return io::LevelStore::open(to + "/store");
 }
 
-/// Deletes the oldest closed chunks that have expired or are under a size limit, but none that a consumer needs. Below
-/// data level 0.3.0, a size limit is no consent to deletions for inodes, so only expired chunks go.
+/// Deletes the oldest closed chunks that have expired or are under a size limit, but none that a consumer needs. Until
+/// that rule begins, a size limit is no consent to deletions for inodes, so only expired chunks go.
 Result<> delete_oldest_chunks(port::Files& files, io::LevelStore& store, const settings::Files& receiver) {
   PH_ASSIGN(const DataLevel level, store.data_level());
   std::multimap<WallTime, std::string> oldest;

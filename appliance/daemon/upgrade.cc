@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "base/release_features.h"
 #include "host/revisions/features.h"
 #include "host/revisions/rollback_check.h"
 #include "host/update/health.h"
@@ -18,18 +17,6 @@ std::string finalize_obstacle(const std::function<bool()>& ready) {
   const auto machine = update::find_machine();
   if (machine) return update::obstacle_to_finalizing(*machine);
   return machine.error().code == update::machine_errors::no_appliance ? std::string() : machine.error().to_string();
-}
-
-Result<> store_data_level(port::Files& files, io::LevelStore& store, const node::SettingsPtr& settings,
-                          DataLevel level) {
-  PH_ASSIGN(const host::Obstacles found, host::find_obstacles({files, store, *settings, *settings}, level_name(level)));
-  if (!found.rows.empty()) return fail(upgrade::errors::refused, found.rows[0].about + ": " + found.rows[0].effect);
-  if (!level_has(level, ReleaseFeature::write_copies)) {  // the checkpoint before this job may have failed
-    bool unsynced = false;
-    PH_TRY(store.scan(port::kTransientKeys, [&unsynced](ByteView, ByteView) { return unsynced = true; }));
-    if (unsynced) return fail(upgrade::errors::refused, "some files could not be synced; see the log");
-  }
-  return store.set_data_level(level);
 }
 
 upgrade::Preview preview_finalizing(const node::Assembly& assembly) {
@@ -62,8 +49,7 @@ Upgrade::Upgrade(node::Assembly& assembly, const node::Ports& ports, io::LevelSt
                     .store = store,
                     .peers = assembly.peers(),
                     .obstacle = std::bind_front(finalize_obstacle, std::move(ready)),
-                    .write_level =
-                        std::bind_front(store_data_level, std::ref(ports.files), std::ref(store), assembly.settings()),
+                    .write_level = std::bind_front(&io::LevelStore::set_data_level, &store),
                     .use_level = std::bind_front(&node::Assembly::use_data_level, &assembly),
                     .preview = [&assembly] { return preview_finalizing(assembly); }}) {}
 

@@ -4,28 +4,12 @@
 
 #include <algorithm>
 
-#include "core/settings/awaiting_finalize.h"
 #include "core/settings/document.h"
 #include "io/config_files.h"
 #include "io/config_places.h"
-#include "io/data_level_marker.h"
-#include "io/level_store.h"
 #include "io/text_file.h"
 
 namespace ph::io {
-namespace {
-
-/// Without a store that this user can read, the level is unknown: the file may be for another machine, or a new node.
-void note_data_level(settings::Outcome& outcome) {
-  if (!outcome.settings) return;
-  const std::string store = store_directory(outcome.settings->node.data_dir);
-  const auto level = read_data_level(store);
-  if (!level || ::access((store + "/CURRENT").c_str(), R_OK) != 0) return;
-  for (std::string& text : settings::settings_awaiting_finalize(*outcome.settings, *level))
-    outcome.diagnostics.push_back({settings::Severity::note, {}, std::move(text), "run `posthouse upgrade finalize`"});
-}
-
-}  // namespace
 
 Result<std::string> read_config_text(const std::string& path) {
   return read_text(path, settings::kDocumentMax);
@@ -51,7 +35,6 @@ bool is_appliance() {
 Result<settings::Outcome> checked_config(const std::string& path) {
   PH_ASSIGN(const std::string text, read_config_text(path));
   settings::Outcome outcome = settings::parse(text, host_name());
-  note_data_level(outcome);
   check_files(outcome);
   check_places(outcome);
   const bool consumers = outcome.settings && outcome.settings->system && !outcome.settings->system->consumers.empty();

@@ -10,6 +10,7 @@ namespace ph::io {
 namespace {
 
 constexpr std::string_view kMarkerStart = "CURRENT/ the data level is ";
+constexpr const char* kRulesWait = "The rules that delete data wait for finalize.\n";
 constexpr const char* kRedirected = ".leveldb";
 constexpr size_t kCurrentFileMax = 256;
 
@@ -37,35 +38,43 @@ Result<> prepare_marker(PosixFiles& files, const std::string& directory) {
   return files.sync_directory(directory);
 }
 
-}  // namespace
-
-Result<DataLevel> read_data_level(const std::string& directory) {
-  const auto text = read_current_file(directory);
+/// Returns an empty text if the store has no marker.
+Result<std::string> read_marker(const std::string& directory) {
+  auto text = read_current_file(directory);
   if (!text && text.error().code != port::file_errors::not_found)
     return fail(store_errors::failed, text.error().detail, text.error().os_error);
-  if (!text || !text->starts_with(kMarkerStart)) return kUnmarkedLevel;
-  const size_t end = text->find_first_not_of("0123456789.", kMarkerStart.size());
-  if (end == std::string::npos || end == kMarkerStart.size() || (*text)[end] != ',')
+  return text && text->starts_with(kMarkerStart) ? std::move(*text) : std::string();
+}
+
+Result<DataLevel> level_in(const std::string& marker, const std::string& directory) {
+  if (marker.empty()) return DataLevel::raised;
+  const size_t end = marker.find_first_not_of("0123456789.", kMarkerStart.size());
+  if (end == std::string::npos || end == kMarkerStart.size() || marker[end] != ',')
     return fail(store_errors::damaged, directory + "/CURRENT: the data level is unreadable");
-  const std::string name = text->substr(kMarkerStart.size(), end - kMarkerStart.size());
-  if (const auto level = parse_data_level(name)) return *level;
+  const std::string name = marker.substr(kMarkerStart.size(), end - kMarkerStart.size());
+  if (const auto level = parse_data_level(name)) return marker.ends_with(kRulesWait) ? DataLevel::raised : *level;
   return fail(store_errors::newer_version,
               fmt::format("{0}: the data level is {1}; install posthouse {1} or later", directory, name));
 }
 
+}  // namespace
+
+Result<DataLevel> read_data_level(const std::string& directory) {
+  PH_ASSIGN(const std::string marker, read_marker(directory));
+  return level_in(marker, directory);
+}
+
 Result<> write_data_level(const std::string& directory, DataLevel level) {
-  PH_ASSIGN(const DataLevel before, read_data_level(directory));
+  PH_ASSIGN(const std::string before, read_marker(directory));
+  PH_TRY(level_in(before, directory));
   PosixFiles files;
   files.keep_private(directory);
   const std::string current = directory + "/CURRENT";
-  if (level != before && level == kUnmarkedLevel) {
-    PH_TRY(files.rename(current + kRedirected, current));
-    (void)files.remove_directory(directory + "/LOG");  // a failure costs only the text log
-  } else if (level != before) {
-    if (before == kUnmarkedLevel) PH_TRY(prepare_marker(files, directory));
-    PH_TRY(write_synced(
-        files, current + ".new",
-        fmt::format("{}{}, and older releases cannot open this directory\n", kMarkerStart, level_name(level))));
+  const std::string marker = fmt::format("{}{}, and older releases cannot open this directory\n{}", kMarkerStart,
+                                         level_name(level), level == DataLevel::raised ? kRulesWait : "");
+  if (marker != before) {
+    if (before.empty()) PH_TRY(prepare_marker(files, directory));
+    PH_TRY(write_synced(files, current + ".new", marker));
     PH_TRY(files.rename(current + ".new", current));
   }
   return files.sync_directory(directory);  // also if an earlier attempt has failed only here
@@ -74,8 +83,10 @@ Result<> write_data_level(const std::string& directory, DataLevel level) {
 Result<std::string> leveldb_path(const std::string& path) {
   if (!path.ends_with("/CURRENT") && !path.ends_with("/LOG")) return path;
   // Not cached: another process can change the level until LevelDB has the lock.
-  PH_ASSIGN(const DataLevel level, read_data_level(path.substr(0, path.rfind('/'))));
-  return level == kUnmarkedLevel ? path : path + kRedirected;
+  const std::string directory = path.substr(0, path.rfind('/'));
+  PH_ASSIGN(const std::string marker, read_marker(directory));
+  PH_TRY(level_in(marker, directory));
+  return marker.empty() ? path : path + kRedirected;
 }
 
 }  // namespace ph::io

@@ -1,16 +1,18 @@
 // The marker of the data level (base/data_level.h), in the directory of the store.
 //
-// Releases before 0.3.0 look for no marker, but must stop at a higher level without changing a byte. Each of their
-// commands opens LevelDB first, which reads the name of its manifest from the file CURRENT. The marker therefore takes
-// the place of that file. One rename changes the level and locks these releases out, also while the store is open.
+// A program that knows no marker must stop at a higher level without changing a byte. Each of its commands opens
+// LevelDB first, which reads the name of its manifest from the file CURRENT. The marker therefore takes the place of
+// that file. One rename changes the level and locks such programs out, also while the store is open.
 //
-//   CURRENT          "CURRENT/ the data level is 0.3.0, and older releases cannot open this directory\n". As a path it
+//   CURRENT          "CURRENT/ the data level is 0.4.0, and older releases cannot open this directory\n". As a path it
 //                    fails with ENOTDIR, and the old program prints it. A missing manifest would count as damage.
+//                    For DataLevel::raised, the line "The rules that delete data wait for finalize.\n" follows
 //   CURRENT.leveldb  the name of the manifest; LevelEnv redirects LevelDB to it
 //   LOG/, LOG.old    a directory and a file, so that LevelDB can neither rotate nor create its text log, which it does
 //                    before it reads CURRENT. The text log is LOG.leveldb
 //
-// The beginning of the marker, up to the comma, must keep its form in all releases.
+// The beginning of the marker, up to the comma, must keep its form in all releases. The previous release ignores the
+// rest.
 #pragma once
 
 #include <string>
@@ -20,7 +22,7 @@
 
 namespace ph::io {
 
-/// Returns kUnmarkedLevel if the store has no marker, or does not exist. Needs no lock.
+/// Returns DataLevel::raised if the store has a lower level, has no marker, or does not exist. Needs no lock.
 /// Errors: store.newer_version, store.damaged, store.failed.
 Result<DataLevel> read_data_level(const std::string& directory);
 

@@ -13,7 +13,7 @@ TEST(DataLevelMarker, records_survive_each_change_of_the_level) {
   DataLevel stored = kCurrentLevel;
   std::string history;
   for (const DataLevel level :
-       {kUnmarkedLevel, kUnmarkedLevel, kCurrentLevel, kCurrentLevel, kUnmarkedLevel, kCurrentLevel}) {
+       {kPreviousLevel, DataLevel::raised, DataLevel::raised, kCurrentLevel, kCurrentLevel, kPreviousLevel}) {
     const auto store = LevelStore::open_in(dir.path()).value();
     EXPECT_EQ(store->data_level().value(), stored);
     EXPECT_EQ(store->get("history").value().value_or(""), history);
@@ -26,12 +26,37 @@ TEST(DataLevelMarker, records_survive_each_change_of_the_level) {
   }
 }
 
+TEST(DataLevelMarker, a_lower_level_is_raised_to_the_previous_one_but_its_deleting_rules_wait) {
+  for (const std::string lower : {"", "0.3.0"}) {
+    const TemporaryDirectory dir;
+    if (lower.empty()) {
+      ASSERT_TRUE(LevelStore::open(dir / "store"));
+    } else {
+      ASSERT_TRUE(LevelStore::open_in(dir.path()));
+      write_file(dir / "store/CURRENT", "CURRENT/ the data level is " + lower + ", and older releases cannot\n");
+    }
+    for (int start = 0; start < 2; ++start) {
+      EXPECT_EQ(LevelStore::open_in(dir.path()).value()->data_level().value(), DataLevel::raised);
+      EXPECT_TRUE(read_file(dir / "store/CURRENT").starts_with("CURRENT/ the data level is 0.4.0,"));
+    }
+  }
+}
+
+TEST(DataLevelMarker, a_later_level_is_refused_and_stays) {
+  const TemporaryDirectory dir;
+  ASSERT_TRUE(LevelStore::open_in(dir.path()));
+  const std::string later = "CURRENT/ the data level is 0.10.0, and older releases cannot open this directory\n";
+  write_file(dir / "store/CURRENT", later);
+  EXPECT_EQ(LevelStore::open_in(dir.path()).error().code, store_errors::newer_version);
+  EXPECT_EQ(read_file(dir / "store/CURRENT"), later);
+}
+
 TEST(DataLevelMarker, the_rest_of_an_interrupted_change_is_replaced) {
   const TemporaryDirectory dir;
   std::filesystem::create_directories(dir / "store/CURRENT.new");
   EXPECT_FALSE(LevelStore::open(dir / "store").value()->set_data_level(kCurrentLevel));
   std::filesystem::remove(dir / "store/CURRENT.new");
-  EXPECT_EQ(read_data_level(dir / "store").value(), kUnmarkedLevel);
+  EXPECT_EQ(read_data_level(dir / "store").value(), DataLevel::raised);
   // This start makes a new manifest, so CURRENT.leveldb of the first attempt is stale.
   EXPECT_TRUE(LevelStore::open(dir / "store").value()->set_data_level(kCurrentLevel));
   EXPECT_EQ(LevelStore::open(dir / "store").value()->data_level().value(), kCurrentLevel);

@@ -1,4 +1,4 @@
-// A store of data level 0.3.0 against a model: held entries, and the chained, aligned and reused parts of its journal.
+// A store against a model: held entries, and the chained, aligned and reused parts of its journal.
 #include <gtest/gtest.h>
 
 #include <algorithm>
@@ -145,17 +145,6 @@ TEST_F(HeldStore, reused_files_cover_all_that_is_in_no_table) {
   EXPECT_TRUE(rows() == model);
   write(true);
   reopen();
-  EXPECT_TRUE(rows() == model);
-}
-
-TEST_F(HeldStore, a_lower_level_has_no_chained_record) {
-  for (int i = 0; i < 10; ++i) {
-    if (i == 5) store->set_data_level(DataLevel::v0_2_0).value();
-    write(false);
-  }
-  EXPECT_EQ(paths("/store.journal", ".jnl").size(), 1U);
-  for (const char* magic : {"PSB2", "PSB3"}) EXPECT_FALSE(read_file(journal()).contains(magic));
-  lose_leveldb_logs();
   EXPECT_TRUE(rows() == model);
 }
 

@@ -13,7 +13,6 @@
 #include "base/coding.h"
 #include "base/counted.h"
 #include "base/log.h"
-#include "base/release_features.h"
 #include "io/data_level_marker.h"
 #include "io/level_env.h"
 #include "io/posix_files.h"
@@ -29,6 +28,7 @@ constexpr uint64_t kTabledAfter = 8 * kWriteBufferBytes;
 // That needs batches that fill memtables, which held entries do not. So each period of this many bytes in the journal
 // fills a memtable, or ends with a flush of it. A transient entry goes to LevelDB at the end of its second period.
 constexpr uint64_t kPeriodBytes = 2 * kWriteBufferBytes;
+constexpr uint64_t kMarkerBytes = uint64_t{3} * 4096;  // the blocks of a new marker
 constexpr size_t kFindingsMax = 8;
 constexpr std::string_view kCommitKey = "!/commit";
 constexpr size_t kCacheBytes = 1024 * 1024;
@@ -124,9 +124,9 @@ Result<std::unique_ptr<LevelStore>> LevelStore::open_in(const std::string& data_
     is_new = is_new && !found;
   }
   PH_ASSIGN(auto store, open(store_directory(data_dir)));
-  if (is_new) PH_TRY(store->set_data_level(kCurrentLevel));
   PH_ASSIGN(const DataLevel level, store->data_level());
-  store->journal_.set_chained(level_has(level, ReleaseFeature::write_copies));
+  // This program writes no format below the previous level, so the marker must exclude older releases first.
+  if (is_new || level == DataLevel::raised) PH_TRY(store->set_data_level(is_new ? kCurrentLevel : level));
   return store;
 }
 
@@ -137,20 +137,7 @@ Result<DataLevel> LevelStore::data_level() const {
 Result<> LevelStore::set_data_level(DataLevel level) {
   const std::lock_guard writer(writing_);  // excludes reopen()
   if (write_failed_) PH_TRY(reopen());     // a closed store has no lock
-  const bool chained = level_has(level, ReleaseFeature::write_copies);
-  if (journal_.chained() && !chained) {  // an older release must find all entries, and no record that it cannot read
-    PH_TRY(write_held());
-    write_failed_ = true;
-    flush_memtable();
-    PH_TRY(apply({}, true));  // fails if the flush has failed
-    journal_.set_chained(false);
-    PH_TRY(journal_.begin(number_ + 1));
-    journal_.drop_older();
-    write_failed_ = false;
-  }
-  PH_TRY(write_data_level(directory_, level));
-  journal_.set_chained(chained);
-  return {};
+  return with_spare_space(directory_, kMarkerBytes, [&] { return write_data_level(directory_, level); });
 }
 
 std::vector<StoreFinding> LevelStore::findings() const {
@@ -421,9 +408,9 @@ Result<> LevelStore::write(const port::WriteBatch& batch, bool synced) {
 
 Result<> LevelStore::write_numbered(const port::WriteBatch& batch, bool synced) {
   write_failed_ = true;  // until it is done: a failure may leave half of it anywhere
-  const bool period_ends = journal_.chained() && journal_.counted() - period_.began >= kPeriodBytes;
+  const bool period_ends = journal_.counted() - period_.began >= kPeriodBytes;
   const bool aged = period_ends && held_.age();
-  const bool holds = journal_.chained() && held_.concerns(batch);
+  const bool holds = held_.concerns(batch);
   synced = synced || (period_ends && holds);
   if (auto kept = journal_.append(number_ + 1, batch, synced); !kept) return journal_error(directory_, kept.error());
   if (synced)

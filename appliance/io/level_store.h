@@ -7,7 +7,7 @@
 // never skipped: paranoid checks are on, every read verifies its checksum, and a store that is damaged, or older than
 // its journal, does not open ("store.damaged" with the path).
 //
-// From data level 0.3.0 on, LevelDB gets some entries later or never (held_entries.h).
+// LevelDB gets some entries later or never (held_entries.h).
 //
 // After a failed write the log may end in half a record, and later records could not be read. The store therefore
 // closes for writing after the first failure, and the next write opens it again when the disk has space. Reads continue
@@ -64,7 +64,8 @@ class LevelStore final : public port::KeyedStore {
   /// Opens the store in `directory`, made (with its parent existing) when missing, and its journal in
   /// `directory`.journal. Logs of LevelDB that are set aside go to `directory`.damaged. No other user can read them.
   static Result<std::unique_ptr<LevelStore>> open(const std::string& directory);
-  /// Opens the store of a data directory. A new directory gets the current data level.
+  /// Opens the store of a data directory. A new directory gets the current data level, and one below the previous
+  /// level is raised to it.
   static Result<std::unique_ptr<LevelStore>> open_in(const std::string& data_dir);
   ~LevelStore() override;
 

@@ -236,7 +236,7 @@ Result<> StoreJournal::begin(uint64_t number) {
   Segment segment{number, load_fixed<uint32_t>(random_bytes(4).data()), counted_, true};
   PH_TRY(files_.make_directories(directory_));
   const std::string head = head_of(number, segment.salt, boot());
-  const bool reuse = chained_ && segments_.size() > 1 && counted_ - segments_.front().counted_at >= tabled_after_;
+  const bool reuse = segments_.size() > 1 && counted_ - segments_.front().counted_at >= tabled_after_;
   zeroed_ = kZeroedBytes;
   auto made = reuse ? reuse_oldest(path_of(segment), head) : make_file(path_of(segment), head);
   if (!made) {
@@ -289,7 +289,7 @@ void StoreJournal::encode(uint64_t number, const port::WriteBatch& batch, bool s
     put_sized(buffer_, entry.key);
     if (entry.value) put_sized(buffer_, *entry.value);
   }
-  const bool follows = chained_ && unsynced_bytes_ > 0;
+  const bool follows = unsynced_bytes_ > 0;
   if (!follows) chain_.clear();
   const ByteView body = ByteView(buffer_).substr(kRecordHeadBytes);
   const auto frame = follows && !synced ? chain_.compress(body) : std::nullopt;
@@ -316,7 +316,7 @@ Result<> StoreJournal::append(uint64_t number, const port::WriteBatch& batch, bo
   // The previous sync predicts the size of this one.
   const uint64_t expected = synced ? bytes : std::max<uint64_t>(bytes, last_synced_bytes_);
   const uint64_t room = kPageBytes - size_ % kPageBytes;
-  if (chained_ && unsynced_bytes_ == 0 && expected > room && expected <= kPageBytes) {
+  if (unsynced_bytes_ == 0 && expected > room && expected <= kPageBytes) {
     size_ += room;
     counted_ += room;
   }

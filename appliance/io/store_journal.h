@@ -17,11 +17,10 @@
 //           u32 CRC-32C of the salt and the body
 //           body: entries, each u8 1 put, sized key, sized value, or u8 2 delete, sized key (sized: varint, bytes)
 //
-// From data level 0.3.0 on:
+// In addition:
 //   - a record that is written before the sync of the previous one is chained: it has the magic "PSB2", or "PSB3" if
-//   its
-//     body is compressed (record_chain.h). A power cut can keep it and lose an earlier page, so it counts only directly
-//     after the previous batch;
+//     its body is compressed (record_chain.h). A power cut can keep it and lose an earlier page, so it counts only
+//     directly after the previous batch;
 //   - a record may begin at the next multiple of 4,096, so that a sync writes one page instead of two;
 //   - a new file may be an old one with another name and head. Its old records have another salt.
 //
@@ -73,9 +72,6 @@ class StoreJournal {
 
   /// Of the machine's present boot, as in JournalContent::boot; 0 if it has none.
   static uint32_t boot();
-  /// Permits the forms of data level 0.3.0.
-  void set_chained(bool on) { chained_ = on; }
-  bool chained() const { return chained_; }
   /// Returns the bytes that count for `tabled_after` so far.
   uint64_t counted() const { return counted_; }
   /// Reads everything; changes nothing. A missing directory is an empty journal.
@@ -116,7 +112,6 @@ class StoreJournal {
   uint64_t zeroed_ = 0;  // the file is zeros from size_ to here: a sync that changes no file size is the cheaper one
   uint64_t counted_ = 0;
   std::string buffer_;
-  bool chained_ = false;
   RecordChain chain_;
   uint64_t unsynced_bytes_ = 0;
   uint64_t last_synced_bytes_ = 0;

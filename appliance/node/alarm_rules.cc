@@ -139,7 +139,7 @@ std::vector<admin::Alarm> AlarmRules::conditions(const MachineFacts& facts) {
     const chunk::Consumers& consumers = assembly_.storage().consumers();
     add_consumer_alarms(to, consumers, *receiver);
     const chunk::FilesSink* const sink = assembly_.events().files();
-    const bool upgraded = sink && assembly_.storage().data_level() < kCurrentLevel;
+    const bool upgraded = sink && !level_has(assembly_.storage().data_level(), ReleaseFeature::retention_for_space);
     const auto chunks =
         consumers.all().empty() && !upgraded ? std::nullopt : files_.stat(receiver->dir).value_or(std::nullopt);
     for (const auto& [device, reserve] : assembly_.storage().reserves()) {

@@ -2,8 +2,6 @@
 
 #include <vector>
 
-#include "base/release_features.h"
-#include "core/settings/origin.h"
 #include "node/cluster_options.h"
 #include "node/flush.h"
 #include "service/broker/hub_link.h"
@@ -95,14 +93,6 @@ BrokerSide Assembly::broker_side(const BrokerPlane* broker) const {
 void Assembly::use_data_level(DataLevel level) {
   storage_->set_data_level(level);
   if (broker_) broker_->broker().indexes().data_level = level;
-  if (broker_ && broker_->hub()) broker_->broker().cluster_state().data_level = level;
-  if (relay::RetainedExchange* const retained = events_->targets().retained()) retained->connected();
-  if (const Receiver* const receiver = events_->receiver(); receiver && receiver->link_input()) {
-    receiver->link_input()->server().set_formats(settings::stores_origin(events_->settings(), level),
-                                                 level_has(level, ReleaseFeature::line_tables),
-                                                 level_has(level, ReleaseFeature::message_details));
-    receiver->link_input()->intake().set_data_level(level);
-  }
 }
 
 port::Peers* Assembly::peers() const {

@@ -141,7 +141,6 @@ Result<std::unique_ptr<BrokerPlane>> BrokerPlane::open(const settings::Settings&
   out->broker_->indexes().has_links = has_links(settings);
   if (settings.cluster.enabled()) {
     PH_ASSIGN(cluster::Options of_hub, cluster_options(settings));
-    out->broker_->cluster_state().data_level = storage.data_level();
     of_hub.version = ports.broker.version;
     of_hub.node_id = storage.id();
     of_hub.tls = tls.cluster;

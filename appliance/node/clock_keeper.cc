@@ -68,8 +68,7 @@ Result<std::unique_ptr<ClockKeeper>> ClockKeeper::open(const NodeId& node, const
   }
   // The store keeps the order of its writes, so the record is durable with the first reading that is. A node with a
   // full disk must start all the same.
-  if (level_has(ports.data_level, ReleaseFeature::message_details) && !ports.store.write(out->record(), false))
-    out->saved_.reset();
+  if (!ports.store.write(out->record(), false)) out->saved_.reset();
   out->timer_->start(kClockTick, [keeper = out.get()] { keeper->tick(); });
   return out;
 }
@@ -93,11 +92,6 @@ port::WriteBatch ClockKeeper::record() {
   return out;
 }
 
-void ClockKeeper::enable(bool on) {
-  clock_->enable(on);
-  if (!saved_) save_if_older_than({});
-}
-
 void ClockKeeper::stop() {
   timer_->cancel();
   save_if_older_than(kClockSaveAtStop);
@@ -106,7 +100,7 @@ void ClockKeeper::stop() {
 /// Also saves after a step of the wall clock. The next start would otherwise find that the two clocks disagree about
 /// the downtime, and would expire the waiting commands.
 void ClockKeeper::save_if_older_than(Duration age) {
-  if (!clock_->enabled() || committer_.trouble()) return;
+  if (committer_.trouble()) return;
   if (saved_) {
     const auto passed = std::chrono::floor<std::chrono::milliseconds>(loop_.exact_now() - saved_->monotonic);
     const int64_t step_ms = to_unix_ms(loop_.wall_now()) - to_unix_ms(saved_->wall + passed);

@@ -24,8 +24,6 @@ class ClockKeeper {
                                                    commit::Committer& committer);
 
   const ElapsedClock& clock() const { return *clock_; }
-  /// Nothing is stored while the clock is not enabled.
-  void enable(bool on);
   /// Call it before the last commit of an orderly stop.
   void stop();
 

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 
-#include "base/release_features.h"
 #include "node/audit_wiring.h"
 #include "node/mirrored_logs.h"
 #include "node/options.h"
@@ -42,7 +41,6 @@ std::vector<commit::Participant*> EventPaths::participants() const {
 }
 
 Result<> EventPaths::open(const std::string& queue_decisions) {
-  seen_->use_parts_if([this] { return level_has(storage_.data_level(), ReleaseFeature::seen_parts); });
   PH_TRY(seen_->load());
   std::vector<std::string> route_names;
   for (const settings::Route& route : settings_.routes) route_names.push_back(route.name);
@@ -83,7 +81,6 @@ Result<> EventPaths::open_agent() {
   }
   PH_ASSIGN(agent::AgentOptions options, agent_options(settings_, ports_.machine));
   options.route_of = [this](std::string_view category) { return routes_.of_category(category); };
-  options.data_level = [this] { return storage_.data_level(); };
   options.tail.admit = [this](uint64_t bytes) { return storage_.data_reserve().admit_spare(bytes); };
   options.run.epoch = incarnation_;
   options.tail.held = &storage_.held_files();
@@ -122,7 +119,6 @@ void EventPaths::open_tap() {
   tap_ = std::make_unique<relay::Tap>(storage_.id(), std::move(to), interest_->match_topics(), ports_.loop,
                                       storage_.committer(), seen_.get(), filters_.get());
   tap_->use_clock(storage_.clock());
-  tap_->use_details_if([this] { return level_has(storage_.data_level(), ReleaseFeature::message_details); });
 }
 
 std::shared_ptr<const relay::Tap::Match> EventPaths::match_topics() const {

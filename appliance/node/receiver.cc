@@ -86,7 +86,6 @@ Result<std::unique_ptr<Receiver>> Receiver::open(const ReceiverContext& context)
                                       .committer = context.storage.committer(),
                                       .files = context.files,
                                       .filters = context.filters,
-                                      .data_level = [&storage = context.storage] { return storage.data_level(); },
                                       .disk = ports.disk,
                                       .dead_letters = context.storage.dead_letters()};
   std::unique_ptr<Receiver> out(new Receiver);
@@ -101,7 +100,6 @@ Result<std::unique_ptr<Receiver>> Receiver::open(const ReceiverContext& context)
                                                  .incarnation = context.incarnation,
                                                  .segment_bytes = ports.machine.segment_bytes,
                                                  .desk = &context.storage.desk(),
-                                                 .data_level = context.storage.data_level(),
                                                  .tallies = context.tallies,
                                                  .commands = context.commands,
                                                  .clock = &context.storage.clock(),

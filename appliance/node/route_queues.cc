@@ -4,7 +4,6 @@
 
 #include "base/hash.h"
 #include "base/limits.h"
-#include "base/release_features.h"
 #include "core/settings/inputs.h"
 #include "node/audit_wiring.h"
 #include "service/admin/dead_letter_service.h"
@@ -161,12 +160,6 @@ spool::ParkingContext RouteQueues::parking_context(const spool::LogSourceOptions
       log, retention, ports_.loop, ports_.disk, ports_.files, ports_.store, storage_.dead_letters(), directory_};
   out.segment_bytes = std::min(kParkedSegmentBytes, ports_.machine.segment_bytes);
   if (options.bytes_max > 0) out.segment_bytes = std::min(out.segment_bytes, segment_bytes_for(options.bytes_max));
-  // After a rollback to 0.3.0, a parked queue would have no second copy.
-  const bool mirrored = std::ranges::any_of(
-      settings_.routes, [&](const auto& r) { return r.name == options.route && r.spool.copies > 1; });
-  out.may_park = [this, needs = mirrored ? ReleaseFeature::parked_copies : ReleaseFeature::parked_queues] {
-    return level_has(storage_.data_level(), needs);
-  };
   out.intake_waits = [this, &log] {
     return storage_.data_reserve().shortage() ||
            std::ranges::any_of(routes_, [&](const RouteQueue& q) { return q.log.get() == &log && q.full(); });

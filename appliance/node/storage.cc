@@ -34,7 +34,6 @@ Result<std::unique_ptr<Storage>> Storage::open(const settings::Node& settings, c
                                                      [reserve](uint64_t bytes) { return reserve->admit_spare(bytes); });
   PH_TRY(out->load_id(dir));
   PH_ASSIGN(out->clock_, ClockKeeper::open(out->id_, ports, *out->committer_));
-  out->clock_->enable(level_has(ports.data_level, ReleaseFeature::message_details));
   out->consumers_ = std::make_unique<chunk::Consumers>(ports.loop, *out->committer_);
   PH_TRY(out->consumers_->load(ports.store));
   out->tables_ = std::make_unique<table::TableStore>(ports.loop, ports.disk, ports.store);
@@ -61,9 +60,6 @@ Result<> Storage::load_id(const std::string& directory) {
 
 void Storage::set_data_level(DataLevel level) {
   data_level_ = level;
-  deferred_->enable(level_has(level, ReleaseFeature::write_copies));
-  if (clock_) clock_->enable(level_has(level, ReleaseFeature::message_details));
-  // A node of release 0.2.0 may use the inodes of that reserve, and must not stop its intake because of an upgrade.
   for (auto& [device, of_disk] : reserves_)
     of_disk->set_full_inode_reserve(level_has(level, ReleaseFeature::inode_reserve));
 }

@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <span>
 
-#include "base/release_features.h"
 #include "node/retained_wiring.h"
 #include "service/bridge/bridge_queue.h"
 #include "service/bridge/options.h"
@@ -60,7 +59,6 @@ relay::OutputContext output_context(const settings::Upstream& upstream, const Ta
                            .tls = tls_of(upstream, context.tls),
                            .broker = context.broker,
                            .kafka = ports.kafka,
-                           .data_level = [&storage = context.storage] { return storage.data_level(); },
                            .clock = &context.storage.clock(),
                            .renewed_ids = &renewed_ids};
   for (const RetryQueue& q : context.queues.received())
@@ -108,11 +106,9 @@ Result<std::unique_ptr<relay::CommandInbox>> open_inbox(const settings::Upstream
       relay::CommandInbox::Options{from.name, settings.node.site, from.mqtt.subscriptions, passes_on, context.retained,
                                    std::bind_front(&relay::RetainedExchange::return_commands, &retained, from.name)},
       commands,
-      relay::CommandQueue::Parts{
-          context.ports.loop, context.ports.store, context.storage.committer(), *context.broker,
-          &context.storage.drops(), &context.storage.clock(), settings.node.name,
-          [&storage = context.storage] { return level_has(storage.data_level(), ReleaseFeature::command_outcomes); },
-          context.retained});
+      relay::CommandQueue::Parts{context.ports.loop, context.ports.store, context.storage.committer(), *context.broker,
+                                 &context.storage.drops(), &context.storage.clock(), settings.node.name,
+                                 context.retained});
   PH_TRY(out->load());
   return out;
 }

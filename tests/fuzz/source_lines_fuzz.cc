@@ -38,8 +38,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
     ph::event::Block head;
     head.id.first = at;
     ph::agent::PackedEvents out = ph::agent::pack_events(
-        lines, head,
-        {.filter = filter.get(), .multiline = joins, .bytes_max = 100, .tables = (data[0] & 32) == 0, .time_key = "t"});
+        lines, head, {.filter = filter.get(), .multiline = joins, .bytes_max = 100, .time_key = "t"});
     if (out.source_bytes == 0) {
       need(lines.oversize);
       break;

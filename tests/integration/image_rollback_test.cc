@@ -1,5 +1,5 @@
-// `posthouse image rollback` with a disk image and real revisions: version 0.2.0 runs, and 0.1.0 is in the other slot.
-// test_old_version_config.py checks that the program of 0.1.0 chooses the same revisions.
+// `posthouse image rollback` with a disk image and real revisions: version 0.5.0 runs, and 0.4.0 is in the other slot.
+// test_old_version_config.py checks that the program of 0.4.0 chooses the same revisions.
 #include "core/agent/records.h"
 #include "host/revisions/config_change.h"
 #include "host/update/actions.h"
@@ -31,19 +31,19 @@ class ImageRollback : public TestMachine {
   void SetUp() override {
     TestMachine::SetUp();
     const Slots before = slots();
-    machine_.version = "0.2.0";
+    machine_.version = "0.5.0";
     machine_.root_hash = std::string(32, 'e') + std::string(32, 'f');
     const auto name = [&](const Slot& slot, const std::string& hash, const std::string& label) {
       ASSERT_TRUE(name_partition(machine_.disk, slot.root.number, uuid_of(hash.substr(0, 32)), label));
       ASSERT_TRUE(name_partition(machine_.disk, slot.verity.number, uuid_of(hash.substr(32)), label + "_verity"));
       io::write_file(machine_.boot + "/" + label + ".efi", "kernel");
     };
-    name(before.running, before.running.root_hash(), "posthouse_0.1.0");
-    name(before.other, machine_.root_hash, "posthouse_0.2.0");
+    name(before.running, before.running.root_hash(), "posthouse_0.4.0");
+    name(before.other, machine_.root_hash, "posthouse_0.5.0");
     std::filesystem::remove(machine_.boot + "/posthouse_1.0.0.efi");
     set_state(VersionState::good);
     add_image_actions(
-        actions_, [this](const std::string& version) { return config("0.2.0").preview_boot(version); },
+        actions_, [this](const std::string& version) { return config("0.5.0").preview_boot(version); },
         [this] { return Result<OpenMachine>(OpenMachine{machine_, std::nullopt}); });
   }
 
@@ -63,7 +63,7 @@ class ImageRollback : public TestMachine {
   }
   std::string starts_next() { return next_version(*BootFiles(machine_.boot).list()); }
   std::string file_after_boot() {
-    EXPECT_EQ(config("0.1.0").boot().exit, 0);
+    EXPECT_EQ(config("0.4.0").boot().exit, 0);
     return io::read_file(files_ / "posthouse.toml");
   }
 
@@ -72,78 +72,78 @@ class ImageRollback : public TestMachine {
 };
 
 TEST_F(ImageRollback, keeps_changes_without_a_new_key) {
-  apply("0.1.0", "");
-  apply("0.2.0", kRule);
-  EXPECT_EQ(config("0.2.0").history().document.at("data").at(1).at("version"), "0.2.0");
+  apply("0.4.0", "");
+  apply("0.5.0", kRule);
+  EXPECT_EQ(config("0.5.0").history().document.at("data").at(1).at("version"), "0.5.0");
   const host::HelperAnswer answer = roll_back();
   EXPECT_EQ(answer.exit, 0);
-  EXPECT_EQ(answer.text, "version 0.1.0 starts at the next boot");
-  EXPECT_EQ(answer.document, boost::json::parse(R"({"schema": 1, "version": "0.1.0", "revision": 2, "starts": true,
+  EXPECT_EQ(answer.text, "version 0.4.0 starts at the next boot");
+  EXPECT_EQ(answer.document, boost::json::parse(R"({"schema": 1, "version": "0.4.0", "revision": 2, "starts": true,
                                                     "features": [], "changed_keys": [], "restrictions": [],
                                                     "obstacles": []})"));
-  EXPECT_EQ(starts_next(), "0.1.0");
+  EXPECT_EQ(starts_next(), "0.4.0");
   EXPECT_EQ(file_after_boot(), text(kRule));
 }
 
 TEST_F(ImageRollback, names_the_feature_and_the_restrictions_that_end) {
-  apply("0.1.0", "");
-  apply("0.2.0", kNewKey);
-  apply("0.2.0", std::string(kNewKey) + kRule);
+  apply("0.4.0", "");
+  apply("0.5.0", kNewKey);
+  apply("0.5.0", std::string(kNewKey) + kRule);
   const host::HelperAnswer answer = roll_back();
   EXPECT_EQ(answer.exit, 0);
   EXPECT_EQ(answer.text,
-            "version 0.1.0 cannot read these enabled features:\n"
-            "  adjustable failure detection (cluster.peer_timeout, since 0.2.0)\n"
-            "version 0.1.0 starts with revision 1, so these keys change:\n"
+            "version 0.4.0 cannot read these enabled features:\n"
+            "  adjustable failure detection (cluster.peer_timeout, since 0.5.0)\n"
+            "version 0.4.0 starts with revision 1, so these keys change:\n"
             "  broker.acl\n"
             "these restrictions of access end:\n"
             "  the changes of broker.acl\n"
             "To keep all other keys, first remove the keys of these features with `posthouse config apply`.\n"
-            "version 0.1.0 starts at the next boot");
-  EXPECT_EQ(starts_next(), "0.1.0");
+            "version 0.4.0 starts at the next boot");
+  EXPECT_EQ(starts_next(), "0.4.0");
   EXPECT_EQ(file_after_boot(), text(""));
 }
 
 TEST_F(ImageRollback, a_dry_run_lists_an_unconfirmed_restriction_and_changes_nothing) {
-  apply("0.2.0", "");
-  apply("0.2.0", kRule, {.confirm = 1min});
+  apply("0.5.0", "");
+  apply("0.5.0", kRule, {.confirm = 1min});
   const host::HelperAnswer answer = roll_back({{"dry_run", true}});
   EXPECT_EQ(answer.exit, 0);
   EXPECT_EQ(answer.document.at("restrictions"), boost::json::parse(R"(["the changes of broker.acl"])"));
-  EXPECT_EQ(starts_next(), "0.2.0");
+  EXPECT_EQ(starts_next(), "0.5.0");
   EXPECT_EQ(io::read_file(files_ / "posthouse.toml"), text(kRule));
 }
 
 TEST_F(ImageRollback, needs_force_if_no_revision_is_readable) {
-  apply("0.2.0", kNewKey);
+  apply("0.5.0", kNewKey);
   const host::HelperAnswer answer = roll_back();
   EXPECT_EQ(answer.exit, 1);
   EXPECT_EQ(answer.document.at("code"), "update.unreadable_configuration");
   EXPECT_EQ(answer.document.at("features").at(0).at("key"), "cluster.peer_timeout");
-  EXPECT_EQ(starts_next(), "0.2.0");
+  EXPECT_EQ(starts_next(), "0.5.0");
   EXPECT_EQ(roll_back({{"force", true}}).exit, 0);
-  EXPECT_EQ(starts_next(), "0.1.0");
+  EXPECT_EQ(starts_next(), "0.4.0");
 }
 
 TEST_F(ImageRollback, is_refused_below_the_data_level) {
-  apply("0.1.0", "");
+  apply("0.4.0", "");
   std::filesystem::create_directories(files_ / "data");
   ASSERT_TRUE(io::LevelStore::open_in(files_ / "data"));
-  const std::string update = make_update({.version = "0.1.0", .readable_from = "0.1.0"});
+  const std::string update = make_update({.version = "0.4.0", .readable_from = "0.4.0"});
   for (const host::HelperAnswer& answer : {roll_back(), send_update(actions_, update, {.allow_downgrade = true})}) {
     EXPECT_EQ(answer.exit, 1);
     EXPECT_EQ(answer.document.at("code"), "update.unreadable_data");
     EXPECT_EQ(answer.document.at("obstacles").at(0).at("code"), "data_level");
     EXPECT_TRUE(answer.text.contains("remedy: ")) << answer.text;
   }
-  EXPECT_EQ(starts_next(), "0.2.0");
+  EXPECT_EQ(starts_next(), "0.5.0");
 }
 
 TEST_F(ImageRollback, is_refused_while_lines_wait_for_a_target_that_the_older_revision_lacks) {
   const std::string source = "[agent]\nmode = \"spool\"\ndir = \"" + files_ / "in" +
                              "\"\n[[upstream]]\nname = \"dc\"\naddresses = [\"127.0.0.1:1\"]\n";
-  apply("0.1.0", source + "[[route]]\nname = \"all\"\nto = [\"dc\"]\n");
-  apply("0.2.0", source +
+  apply("0.4.0", source + "[[route]]\nname = \"all\"\nto = [\"dc\"]\n");
+  apply("0.5.0", source +
                      "[[upstream]]\nname = \"bus\"\nprotocol = \"kafka\"\naddresses = [\"kafka://127.0.0.1:2\"]\n"
                      "[[route]]\nname = \"all\"\nto = [\"dc\", \"bus\"]\n");
   std::filesystem::create_directories(files_ / "data");
@@ -159,33 +159,33 @@ TEST_F(ImageRollback, is_refused_while_lines_wait_for_a_target_that_the_older_re
   deliver_until(5);
   const host::HelperAnswer answer = roll_back();
   EXPECT_EQ(answer.document.at("obstacles").at(0).at("code"), "queue_without_reader") << answer.text;
-  EXPECT_EQ(starts_next(), "0.2.0");
+  EXPECT_EQ(starts_next(), "0.5.0");
   deliver_until(10);
   EXPECT_EQ(roll_back().exit, 0);
 }
 
 TEST_F(ImageRollback, prevents_finalizing_until_it_is_cancelled) {
-  apply("0.1.0", "");
+  apply("0.4.0", "");
   EXPECT_EQ(obstacle_to_finalizing(machine_), "");
   ASSERT_EQ(roll_back().exit, 0);
-  EXPECT_TRUE(obstacle_to_finalizing(machine_).contains("version 0.1.0 starts at the next boot"));
+  EXPECT_TRUE(obstacle_to_finalizing(machine_).contains("version 0.4.0 starts at the next boot"));
   ASSERT_TRUE(mark_good(machine_));
-  EXPECT_EQ(starts_next(), "0.2.0");
+  EXPECT_EQ(starts_next(), "0.5.0");
   EXPECT_EQ(obstacle_to_finalizing(machine_), "");
 }
 
 TEST_F(ImageRollback, a_downgrade_has_the_same_check) {
-  apply("0.2.0", kNewKey);
-  const std::string update = make_update({.version = "0.1.0", .readable_from = "0.1.0"});
+  apply("0.5.0", kNewKey);
+  const std::string update = make_update({.version = "0.4.0", .readable_from = "0.4.0"});
   EXPECT_EQ(send_update(actions_, update, {.allow_downgrade = true}).document.at("code"),
             "update.unreadable_configuration");
-  EXPECT_EQ(starts_next(), "0.2.0");
-  apply("0.2.0", "");
-  apply("0.2.0", kNewKey);
+  EXPECT_EQ(starts_next(), "0.5.0");
+  apply("0.5.0", "");
+  apply("0.5.0", kNewKey);
   const host::HelperAnswer answer = send_update(actions_, update, {.allow_downgrade = true});
   EXPECT_EQ(answer.exit, 0) << answer.text;
   EXPECT_TRUE(answer.text.contains("adjustable failure detection")) << answer.text;
-  EXPECT_EQ(starts_next(), "0.1.0");
+  EXPECT_EQ(starts_next(), "0.4.0");
 }
 
 }  // namespace

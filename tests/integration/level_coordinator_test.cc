@@ -78,28 +78,38 @@ TEST_F(ClusterLevels, an_old_node_that_joins_later_changes_no_level) {
   meet();
   EXPECT_FALSE(loop_.has_timers());
   restart("a");
-  const Member& old = add("old", kUnmarkedLevel);
+  const Member& old = add("old", kPreviousLevel);
   meet();
   EXPECT_EQ(a.stored, kCurrentLevel);
-  EXPECT_EQ(old.stored, kUnmarkedLevel);
+  EXPECT_EQ(old.stored, kPreviousLevel);
 }
 
 TEST_F(ClusterLevels, two_new_nodes_wait_for_the_absent_member) {
   const Member& a = add("a", kCurrentLevel);
   add("b", kCurrentLevel);
-  add("old", kUnmarkedLevel);
+  add("old", kPreviousLevel);
   meet("old");
   EXPECT_EQ(a.stored, kCurrentLevel);
   meet();
-  EXPECT_EQ(a.stored, kUnmarkedLevel);
+  EXPECT_EQ(a.stored, kPreviousLevel);
+}
+
+TEST_F(ClusterLevels, a_new_node_takes_the_previous_level_from_a_member_with_a_lower_one) {
+  const Member& a = add("a", kCurrentLevel);
+  Member& old = add("old", kPreviousLevel);
+  old.calls->serve("upgrade.level", [](const std::string&, ByteView, port::Peers::Respond respond) {
+    respond(peer::pack(MemberState{.node = "old", .level = "0.3.0", .program_level = "0.4.0"}));
+  });
+  meet();
+  EXPECT_EQ(a.stored, kPreviousLevel);
 }
 
 TEST_F(ClusterLevels, a_finalized_level_is_never_lowered) {
-  const Member& a = add("a", kUnmarkedLevel);
+  const Member& a = add("a", kPreviousLevel);
   a.coordinator->finalize([](const auto& members) { EXPECT_TRUE(members); });
   meet();
   restart("a");
-  add("old", kUnmarkedLevel);
+  add("old", kPreviousLevel);
   meet();
   EXPECT_EQ(a.stored, kCurrentLevel);
 }
@@ -107,13 +117,13 @@ TEST_F(ClusterLevels, a_finalized_level_is_never_lowered) {
 TEST_F(ClusterLevels, lowering_is_retried_after_a_disk_error_but_not_against_the_data) {
   Member& failing = add("failing", kCurrentLevel);
   Member& filled = add("filled", kCurrentLevel);
-  add("old", kUnmarkedLevel);
+  add("old", kPreviousLevel);
   failing.lowering_fails = ErrorCode("file.no_space");
   filled.lowering_fails = errors::refused;
   meet();
   failing.lowering_fails = filled.lowering_fails = std::nullopt;
   meet();
-  EXPECT_EQ(failing.stored, kUnmarkedLevel);
+  EXPECT_EQ(failing.stored, kPreviousLevel);
   EXPECT_EQ(filled.stored, kCurrentLevel);
   EXPECT_EQ(filled.used, kCurrentLevel);
 }

@@ -64,7 +64,6 @@ class SinkFixture {
     disk = std::make_unique<test::ManualDisk>(*loop);
     // The root as the data directory, because only files below it defer their syncs.
     if (defers_syncs) deferred = std::make_unique<commit::DeferredSyncs>(*loop, *disk, files, store, "");
-    if (deferred) deferred->enable(true);
     committer = std::make_unique<commit::Committer>(*loop, *disk, store, nullptr, deferred.get());
     if (disk_reserve > 0) reserve = std::make_unique<commit::DiskReserve>(*loop, files, options.dir, disk_reserve);
     options.reserve = reserve.get();

@@ -34,8 +34,8 @@ HEAD = """\
 # Written by `tools/dev reference` from base/stored_records.h, which explains the members. Change the source, not this file.
 # The rules are in store/docs/disk_formats.md.
 
-# The oldest release that can read all data of this version while no newer feature is enabled. Update files contain it.
-readable_from = "{oldest}"
+# The previous release, which can read all data of this version until `upgrade finalize`. Update files contain it.
+readable_from = "{previous}"
 
 # A kind with a `level` is written only from that data level on.
 [format]
@@ -56,7 +56,7 @@ class Kind(NamedTuple):
 
 class ReleaseFeature(NamedTuple):
     since: str
-    waits: str  # the text for operators; empty: it needs no data level
+    waits: str  # the text for operators
 
 
 def order(version: str) -> tuple[int, ...]:
@@ -80,7 +80,7 @@ def kinds(root: pathlib.Path) -> list[Kind]:
 
 
 def release_features(root: pathlib.Path) -> dict[str, ReleaseFeature]:
-    rows = re.findall(r'\{ReleaseFeature::(\w+),\s+DataLevel::v(\w+)(?:,\s+"([^"]*)")?\}', (root / RELEASE_FEATURES).read_text())
+    rows = re.findall(r'\{ReleaseFeature::(\w+),\s+DataLevel::v(\w+),\s+"([^"]*)"\}', (root / RELEASE_FEATURES).read_text())
     return {name: ReleaseFeature(level.replace("_", "."), waits) for name, level, waits in rows}
 
 
@@ -98,7 +98,7 @@ def generated(root: pathlib.Path) -> str:
     """Returns the text of disk_formats.toml."""
     table, features, project = kinds(root), release_features(root), project_version(root)
     entries = {**released(root), project: formats_of(table, project)}
-    out = HEAD.format(oldest=min(entries, key=order))  # check_releases() permits no change that a release cannot read
+    out = HEAD.format(previous=max(released(root), key=order, default=project))
     for kind in table:
         members = {kind.place: kind.prefix or True, "version": kind.version, "as": kind.version_of,
                    "level" if kind.needs else "since": features[kind.needs].since if kind.needs else kind.since,

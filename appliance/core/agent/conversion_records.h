@@ -1,5 +1,4 @@
-// Records of the agent about the conversion of lines (service/agent/conversions.h). Release 0.1.0 leaves them alone.
-// Pure.
+// Records of the agent about the conversion of lines (service/agent/conversions.h). Pure.
 //
 //   a/d/ <8 id, big-endian>    rules, version 1. The id is the hash of the value; the id 0 stands for LineRules{}
 //     u8 version; u8 encoding; u8 format; varint number of filters, each: sized keep, drop and mask; u8 1 and the sized

@@ -90,7 +90,6 @@ std::vector<event::Record> records_of(const Slice& packed, bool escaped) {
       if (const auto stream = stream_named(event::field_value(details.fields, kStreamField));
           stream != ContainerRecord::none)
         out.back().fields = {{kStreamField, kStreamNames[stream]}};
-      // Release 0.3.0 reads only the first field, as the stream.
       if (event::has_escapes(details.fields)) out.back().fields.push_back(kEscapesOfRecord);
     }
   }

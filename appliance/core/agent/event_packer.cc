@@ -33,7 +33,7 @@ filter::Filter::Outcome line_of(ByteView event, const filter::Filter* filter, bo
 }
 
 PackedEvents pack_events(const DecodedLines& decoded, const event::Block& head, const PackOptions& options) {
-  RecordPacker packer(head, options.tables, decoded.lines.empty() ? 0 : decoded.lines.back().source_end);
+  RecordPacker packer(head, decoded.lines.empty() ? 0 : decoded.lines.back().source_end);
   uint64_t joined_events = 0, mask_overruns = 0;
   bool at_until = false, parts_before = false;
   const SourceFields marked = options.newlines ? with_escapes(options.fields) : options.fields;

@@ -20,7 +20,6 @@ struct PackOptions {
   size_t bytes_max = SIZE_MAX;  // the batch ends with the event that exceeds this size
   uint64_t until = UINT64_MAX;  // no event of the batch ends behind this position
   bool dropped_apart = false;   // each dropped event is a block of its own
-  bool tables = true;           // false: the events lose their times and fields
   ByteView time_key{};
   SourceFields fields{};
   /// Returns the time at which the event at a position was first seen. Null: all have the time of the head.

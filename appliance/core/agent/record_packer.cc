@@ -8,8 +8,7 @@
 
 namespace ph::agent {
 
-RecordPacker::RecordPacker(event::Block head, bool tables, size_t bytes_expected)
-    : block_(std::move(head)), tables_(tables) {
+RecordPacker::RecordPacker(event::Block head, size_t bytes_expected) : block_(std::move(head)) {
   block_.id.last = block_.id.first;
   payload_.reserve(bytes_expected);
 }
@@ -18,7 +17,7 @@ void RecordPacker::add(const event::Record& record, ByteView fields, uint64_t la
   const bool is_event = record.kind == event::RecordKind::event, filtered = record.kind == event::RecordKind::filtered;
   const bool flagged = record.unterminated || record.truncated || record.piece;
   const bool resized = is_event && record.bytes.size() + 1 != last - position();
-  const bool shares = is_event && !flagged && (tables_ || !resized);
+  const bool shares = is_event && !flagged;
   const bool has_room = block_.events > 0 && block_.events < event::kResizedLinesMax && !block_.atomic();
   if (filtered ? filtered_ == 0 : !shares || !has_room || accepted_at != block_.accepted_at) {
     end_block();
@@ -28,10 +27,10 @@ void RecordPacker::add(const event::Record& record, ByteView fields, uint64_t la
     block_.newline_added = is_event && record.unterminated;
     block_.truncated = is_event && record.truncated;
     block_.piece = is_event && record.piece;
-    block_.joined = is_event && !flagged && !shares;
+    block_.joined = false;
   }
   if (is_event) payload_.append(record.bytes).push_back('\n');
-  if (shares && tables_) table_.add(record.bytes.size() + 1, last - position(), {record.time_ns, fields});
+  if (shares) table_.add(record.bytes.size() + 1, last - position(), {record.time_ns, fields});
   block_.events += is_event;
   filtered_ += filtered;
   resized_ += resized;

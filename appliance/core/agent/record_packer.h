@@ -1,9 +1,8 @@
 // RecordPacker: makes a batch of the events of one source file, or of its copy. Pure.
 //
-// Positions stay the byte offsets of the source file, so receivers of all releases recognize repeated events:
+// Positions stay the byte offsets of the source file, so receivers recognize repeated events:
 // - Consecutive events share a block. It has a LineTable if they have a time, fields, or another size than their
-// source.
-// - Without tables, each event of another size is a block with the flag `joined`.
+//   source.
 // - Dropped events are a gap with the reason event::kPassedOver, which receivers acknowledge without a trace.
 #pragma once
 
@@ -36,8 +35,8 @@ struct PackedEvents {
 
 class RecordPacker {
  public:
-  /// `head` has the fields that all blocks share, and the first position. `tables`: the data level permits them.
-  RecordPacker(event::Block head, bool tables, size_t bytes_expected = 0);
+  /// `head` has the fields that all blocks share, and the first position.
+  RecordPacker(event::Block head, size_t bytes_expected = 0);
 
   /// Adds a record with the positions from position() to `last`. `fields` (event::put_field) replace its own.
   void add(const event::Record& record, ByteView fields, uint64_t last, WallTime accepted_at);
@@ -52,7 +51,6 @@ class RecordPacker {
 
  private:
   event::Block block_;  // being filled, without payload and table
-  const bool tables_;
   std::string header_;
   std::string payload_;
   event::LineTable table_;

@@ -12,7 +12,7 @@
 // messages; number of runs, each: u64 stream, position and part of the first message, u8 QoS, with bit 2 for an
 // abandoned run, first packet id, number of messages, acknowledged prefix, messages ever sent; number of refused
 // messages in the prefix, each: index, sized reason. Up to the end of the record, for messages with a remembered
-// outcome: u64 stream, position and part of the first and of the last one, sized reason. Version 0.1.0 ignores these.
+// outcome: u64 stream, position and part of the first and of the last one, sized reason.
 #pragma once
 
 #include <cstdint>

@@ -7,7 +7,7 @@
 //
 // Store entry, integers varint unless noted:
 //   u8 version 1 or 2, sized id, time in milliseconds since the epoch, number of parts, each by rank: u64 stream,
-//   first, last - first. Version 2, from data level 0.4.0 on, adds to each part the number of its times, and for each
+//   first, last - first. Version 2 adds to each part the number of its times, and for each
 //   the differences to the previous one: position, zigzag milliseconds
 #pragma once
 

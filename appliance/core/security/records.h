@@ -9,9 +9,9 @@
 //   x/b/<u8 kind><who>       u8 version = 1; text reason; text author; milliseconds at; milliseconds until + 1, or 0;
 //                            text network to which it is limited (optional)
 //   x/k/<name>               u8 version = 1; u8 role; text digest of the secret; text description; milliseconds of the
-//                            creation; milliseconds of the end + 1, or 0. The role of a disabled key has the bit 0x80,
-//                            so that version 0.1.0 ignores this key. Roles: 1 viewer, 2 administrator; 4 consumer,
-//                            which 0.1.0 ignores too. Its record ends with the number of categories, and a text each
+//                            creation; milliseconds of the end + 1, or 0. The role of a disabled key has the bit 0x80.
+//                            Roles: 1 viewer, 2 administrator, 4 consumer. The record of a consumer ends with the
+//                            number of its categories, and a text for each
 //
 // Records of a newer version and unreadable records are ignored: the reader keeps and reports them.
 #pragma once

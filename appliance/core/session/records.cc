@@ -134,8 +134,7 @@ Instant Clock::from_ms(int64_t ms) const {
 
 std::string encode(const SessionRecord& record, const Clock& clock) {
   std::string out;
-  const bool with_uptime = clock.stores_readings();
-  put_varint(out, with_uptime ? kSessionUptimeVersion : kSessionVersion);
+  put_varint(out, kSessionUptimeVersion);
   put_sized(out, record.client_id);
   put_varint(out, record.expiry);
   // 0 means attached, so the first millisecond of 1970 is not available.
@@ -149,7 +148,6 @@ std::string encode(const SessionRecord& record, const Clock& clock) {
   put_sized(out, operators ? kOperators : record.owner.username);
   put_sized(out, record.owner.mountpoint);
   put_sized(out, record.address);
-  if (!with_uptime) return out;
   out.push_back(static_cast<char>(record.expiry_source));
   for (const Instant since : {clock.uptime_zero, record.detached_at.value_or(clock.now)})
     put_varint(out, static_cast<uint64_t>(std::max(clock.now - since, Duration()) / std::chrono::microseconds(1)));
@@ -168,7 +166,7 @@ std::optional<SessionRecord> decode_session(ByteView value, const Clock& clock) 
   out.queued_bytes = in.varint();
   out.maybe_sent = in.varint();
   uint64_t kind = 0;
-  if (version >= 3) {
+  if (version >= kSessionVersion) {
     kind = in.varint();
     out.owner.username = in.sized(kTextMax);
     out.owner.mountpoint = in.sized(kTextMax);
@@ -302,7 +300,7 @@ void put_message(std::string& out, const Message& m, const Clock& clock) {
   const bool marked = m.command && !m.quota && !m.ungranted_sender;
   const bool named = m.quota || m.ungranted_sender || marked;
   const bool stamped = m.stamp || m.path != 0;
-  const bool timed = clock.stores_readings();
+  const bool timed = clock.elapsed != nullptr;
   out.push_back(static_cast<char>(m.qos | (m.retain ? 4 : 0) | (m.expiry ? 8 : 0) | (named ? 16 : 0) |
                                   (stamped ? kStamped : 0) | (timed ? kWithElapsedTime : 0)));
   put_fixed<int64_t>(out, clock.to_ms(m.received));

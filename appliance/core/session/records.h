@@ -14,7 +14,7 @@
 //                            of an unknown kind. Version 2 ends with a sized "user name LF mountpoint" instead of the
 //                            last four, version 1 before them. If there is no user name in them, the owner is unknown.
 //                            A memory session with a will has this record, too, with the expiry 0.
-//                            Version 4, from data level 0.4.0 on, continues: byte ExpirySource, then as varints
+//                            Version 4 continues: byte ExpirySource, then as varints
 //                            in microseconds the journal's uptime at the writing, and the uptime since the detach.
 //   m/u/ uid filter          subscription: byte flags (0-1 QoS, 2 no local, 3 retain as published), varint identifier
 //   m/q/ uid sequence        queue entry, in flight or waiting: byte flags (0-1 QoS, 2 retain, 3 released, 4 shared),
@@ -34,9 +34,9 @@
 //                            i64 received (ms since 1970; of one for later: due), varint expiry in seconds (only if it
 //                            expires), sized name of that user (only if flag 4 is set), sized topic, sized properties,
 //                            the rest is the payload. The name "link NODE" is no user: the message came up a link
-//                            from that node, and is no command. Releases before 0.4.0 keep this name and pass it on.
+//                            from that node, and is no command.
 //                            Nor is "command MARK": this gateway has got the message as a command (link::CommandMark).
-//                            With the flag of value 64, from data level 0.4.0 on, `received` is followed by the same
+//                            With the flag of value 64, `received` is followed by the same
 //                            time on the elapsed clock of the node that has written the record: u32 id of the clock,
 //                            varint ms, byte (0-1 Lifetime, 2 the age is not exact).
 //   m/c/ number              varint: how many entries name the message; missing: one
@@ -109,8 +109,6 @@ struct Clock {
   WallTime wall{};
   const ElapsedClock* elapsed = nullptr;  // of this node; a message also holds a reading of it, which takes precedence
   Instant uptime_zero{};  // `now` minus the time for which this journal has been in use, over all starts
-  /// Returns whether the data level permits readings of the elapsed clock and of the uptime in records.
-  bool stores_readings() const { return elapsed && elapsed->enabled(); }
   int64_t to_ms(Instant t) const;
   WallTime wall_of(Instant t) const { return from_unix_ms(to_ms(t)); }
   /// Never later than now: a clock that was set back makes things younger, not of the future.

@@ -147,13 +147,10 @@ TEST(SessionRecords, a_newer_session_record_is_refused) {
   EXPECT_FALSE(decode_session(bytes, kClock).has_value());
 }
 
-TEST(SessionRecords, uptime_and_source_of_the_expiry_wait_for_the_data_level) {
+TEST(SessionRecords, keep_the_uptime_and_the_source_of_the_expiry) {
   SessionRecord record = a_session();
   record.expiry_source = ExpirySource::setting;
-  ElapsedClock elapsed({1, 0}, kClock.now);
-  const Clock clock{kClock.now, kClock.wall, &elapsed, kClock.now - 500s};
-  EXPECT_EQ(encode(record, clock), encode(a_session(), kClock));
-  elapsed.enable(true);
+  const Clock clock{kClock.now, kClock.wall, nullptr, kClock.now - 500s};
   const std::string bytes = encode(record, clock);
   const auto read = decode_session(bytes, {Instant(5s), from_unix_ms(1000)});
   ASSERT_TRUE(read && read->uptime);

@@ -297,9 +297,6 @@ bool Session::make_room(size_t bytes, uint8_t qos, Instant now) {
     return refuse(DropReason::session_queue_full);
   }
   if (durable() && qos > 0 && now < spared_until_) return true;
-  if (durable() && !limits.mqueue_messages_max && !limits.mqueue_bytes_max &&
-      queued_bytes() + bytes + queued() * kMemoryEntryBytes > context_->share_max)
-    return refuse(DropReason::session_queue_full);
   const auto exceeds = [&](size_t count, size_t count_max, size_t size, size_t size_max) {
     if (shared_.member) {
       count_max += shared_.member->extra_messages;

@@ -53,8 +53,6 @@ class Session;
 /// Limits and services that the sessions of a worker share.
 struct SessionContext {
   SessionLimits limits;
-  /// Limits a durable queue in a cluster below data level 0.3.0, where a session moves in memory as a whole.
-  uint64_t share_max = UINT64_MAX;
   Counters counters;
   DropBook book{MessageHolder::sessions};  // of the entries with QoS 1 and 2
   Outgoing outgoing;                       // for messages that come out of queues

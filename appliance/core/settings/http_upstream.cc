@@ -112,7 +112,7 @@ std::vector<Key<HttpUpstream>> http_keys() {
       texts(
           "otlp_records", &HttpUpstream::otlp_records,
           "With format = \"otlp\": patterns for categories that hold only records of an OTLP input. Needed for records "
-          "that are replayed, or that entered at an older release below data level 0.3.0. Any sender to such a "
+          "that are replayed, or that an earlier release has stored without their mark. Any sender to such a "
           "category can choose the resource of its events.")
           .like("[\"otel_*\"]"),
       size("batch_max", &HttpUpstream::batch_max, 16_KiB, 64_MiB,

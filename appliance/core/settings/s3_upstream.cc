@@ -114,7 +114,7 @@ std::vector<Key<S3Upstream>> s3_keys() {
           "Keys of new objects in a bucket. sql: the folders posthouse_category= and posthouse_date=, which SQL "
           "engines "
           "read as partitions. classic: the folders category=, date= and writer=, which hide members of the events "
-          "with these names. Readers since 0.4.0 read both."),
+          "with these names. `posthouse events` reads both."),
   };
 }
 

@@ -418,9 +418,7 @@ const Table<Route>& route_table() {
               "[[receiver.category]].")
               .like("\"json\""),
           flag("origin", &Route::origin,
-               "Events that enter here carry the name of this node and the path of their source file, for envelopes. "
-               "Below "
-               "data level 0.3.0, a relay passes both on only if one of its routes has this setting."),
+               "Events that enter here carry the name of this node and the path of their source file, for envelopes."),
           text("time_key", &Route::time_key,
                "Member of JSON lines that has their own time: RFC 3339, or seconds, milliseconds, microseconds or "
                "nanoseconds since 1970. It applies where the lines enter, from files or from an [[input]].")

@@ -1,7 +1,7 @@
 // The configuration of a node with the files that it names, for `posthouse backup` and `posthouse restore`.
 //
 // Entries of the archive: posthouse.toml; files/N for each file; machine/NAME for the other settings
-// (host/inventory/inventory.h), which releases before 0.3.0 skip; records/N (records.h). It has no spools, cursors and
+// (host/inventory/inventory.h); records/N (records.h). It has no spools, cursors and
 // sessions, and no node id: receivers would take the events of the restored node for repetitions.
 //
 // Only files in the directory of the configuration belong to a backup, because a restore writes them as root. The

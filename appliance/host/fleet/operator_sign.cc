@@ -3,8 +3,8 @@
 
 #include "base/base64.h"
 #include "base/counted.h"
+#include "base/data_level.h"
 #include "base/join.h"
-#include "base/release_features.h"
 #include "core/fleet/value_table.h"
 #include "core/settings/fleet_groups.h"
 #include "core/settings/fleet_template.h"
@@ -77,8 +77,7 @@ void warn_of_secrets(const settings::Value& filled, const std::string& file, std
 
 std::vector<fleet::NeededRelease> releases_needed_by(const std::string& text) {
   std::vector<fleet::NeededRelease> out;
-  // No fleet is older than this release.
-  for (const Feature& each : unreadable_features(text, level_name(kUnmarkedLevel), features())) {
+  for (const Feature& each : unreadable_features(text, level_name(kPreviousLevel), features())) {
     const std::string value = each.value.empty() ? "" : " with " + std::string(each.value);
     out.push_back({"`" + std::string(each.key) + "`" + value, std::string(each.since)});
   }
@@ -191,8 +190,6 @@ class Signer {
       PH_ASSIGN(out.plans.emplace_back(), sign_plan(key_, plan));
       PH_TRY(in_file(path(group.gateways) + ": " + row.name, fleet::read_plan(out.plans.back())));
     }
-    if (!plan.files.empty())
-      out.needs.push_back({"`${files}`", std::string(level_name(feature_row(ReleaseFeature::plan_files).since))});
     if (const auto& names = packer.without_key(); !names.empty())
       warnings_.insert("warning: gateway-keys.csv lacks " + counted(names.size(), "gateway") + " of group " +
                        group.name + ", such as " + names.front() + ", whose plans will wait");

@@ -9,9 +9,9 @@
 #include <thread>
 
 #include "base/counted.h"
+#include "base/data_level.h"
 #include "base/join.h"
 #include "base/log.h"
-#include "base/release_features.h"
 #include "codec/json/read.h"
 #include "core/settings/document.h"
 #include "core/settings/parse.h"

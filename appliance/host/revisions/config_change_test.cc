@@ -162,7 +162,7 @@ TEST_F(ConfigChangeTest, an_older_release_selects_no_removed_credential) {
   const std::string newer = text("warn") + "[fleet]\ngateways_max = 50\n";
   ASSERT_EQ(run([&](ConfigChange& c) { return c.apply(newer, {}); }).exit, 0);
   ServiceWithPowerCut service(-1);
-  ASSERT_EQ(ConfigChange(file(), "0.1.0", service).boot().exit, 0);
+  ASSERT_EQ(ConfigChange(file(), "0.4.0", service).boot().exit, 0);
   const std::string selected = read_file(file(), 4096).value();
   EXPECT_TRUE(selected.contains("info") && !selected.contains("gone")) << selected;
 }

@@ -1,4 +1,4 @@
-// Features: what each version has added to the configuration (store/docs/disk_formats.md). Those that need no key are
+// Features: what this release has added to the configuration (store/docs/disk_formats.md). Those that need no key are
 // in base/release_features.h.
 //
 // An older version refuses a configuration with a key or value of a later feature. The table decides which revision
@@ -25,11 +25,8 @@ struct Feature {
 };
 using Features = std::span<const Feature>;
 
-/// Returns the features of all versions after the first release.
+/// Returns the features that the previous release lacks.
 Features features();
-
-/// Returns true for the first release, and for those with a feature.
-bool is_release(std::string_view version);
 
 /// Returns the features that the configuration enables and `version` does not have. A key counts even with its default
 /// value, because that version refuses its name.
@@ -39,7 +36,7 @@ std::vector<Feature> unreadable_features(std::string_view configuration, std::st
 std::vector<std::string> features_above(DataLevel level);
 
 /// Returns the oldest version that reads the configuration, or `writer` if the configuration is invalid. The result is
-/// never newer than `writer`.
+/// never newer than `writer`, and otherwise not older than the previous release.
 std::string readable_from(std::string_view configuration, std::string_view writer, Features table);
 
 }  // namespace ph::host

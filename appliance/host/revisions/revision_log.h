@@ -2,12 +2,12 @@
 //
 // Files in <directory of posthouse.toml>/revisions/, mode 0700:
 //   <number>.toml  text of a revision; changed only to remove credentials (stored_credentials.h)
-//   <number>.files the files that it has changed (file_history.h); releases before 0.3.0 ignore it
+//   <number>.files the files that it has changed (file_history.h)
 //   state.json     {"schema": 1, "current": number, "version": text, "pending": null or
 //                   {"revision", "previous", "until_ms", "moves": [[route, target, route, target], ...]},
 //                   "revisions": [{"revision", "applied_at_ms", "version", "applied_by", "origin", "state"}, ...]}
 //                  A version skips the revisions with a newer "version", so that member has Revision::readable_from.
-//                  Release 0.1.0 drops "applied_by"; "version" then stands for both.
+//                  Where "applied_by" is missing, "version" stands for both.
 //   lock           held with flock() while a process changes anything here or in posthouse.toml
 // Every file is replaced atomically and synced. If state.json is missing or malformed, the revisions that have a text
 // are taken as applied. At most kRevisionsMax revisions are kept; the oldest ones are removed.

@@ -2,8 +2,8 @@
 
 #include <fmt/core.h>
 
+#include "base/data_level.h"
 #include "base/printable.h"
-#include "base/release_features.h"
 #include "core/settings/parse.h"
 #include "host/helper/stopped_node.h"
 #include "host/revisions/refusal.h"
@@ -15,7 +15,6 @@
 #include "io/level_store.h"
 #include "service/admin/access_api.h"
 #include "service/admin/error_json.h"
-#include "store/chunk/chunk_index.h"
 
 namespace ph::host {
 namespace {
@@ -23,7 +22,6 @@ namespace {
 constexpr const char* kRollbackPath = "/api/v5/upgrade/obstacles";
 constexpr ErrorCode kNotChecked{"upgrade.not_checked"};
 constexpr Duration kCheckTimeout = 3min;  // the server gives up earlier
-constexpr Duration kOptionalCheckTimeout = 10s;
 
 struct RollbackQuestion {
   std::string version;
@@ -31,58 +29,17 @@ struct RollbackQuestion {
   PH_FIELDS(version, configuration)
 };
 
-/// Returns the sum of the chunks of a category; nothing for a plain log or an unreadable directory.
-chunk::Usage usage_of_chunks(port::Files& files, const std::string& root, const std::string& category) {
-  chunk::Usage sum;
-  const auto directory = files.open_directory(root + "/" + category);
-  if (!directory) return sum;
-  (void)port::each_entry(**directory, [&](const port::DirectoryEntry& entry) {
-    if (!chunk::parse_file_name(category, entry.name)) return;
-    if (const auto stat = (*directory)->stat(entry.name).value_or(std::nullopt))
-      sum += {1, stat->size, std::max(stat->size, stat->allocated)};
-  });
-  return sum;
-}
-
-/// Release 0.3.0 counts `retain_size` and `quota` in whole blocks. A category that is at its limit always exceeds it a
-/// little that way, which must not prevent each rollback. So the blocks have to exceed the limit by a tenth.
-void find_limits_in_blocks(const StoredData& data, Obstacles& out) {
-  if (!data.next.receiver || data.next.receiver->dir.empty()) return;
-  const settings::Files& receiver = *data.next.receiver;
-  const auto check = [&out](const std::string& about, const auto& limits, const chunk::Usage& used) {
-    for (const std::optional<Bytes>& limit : {limits.retain_size, limits.quota})
-      if (limit && used.disk > std::max(limit->value, used.bytes) / 10 * 11)
-        return out.add({"limits_in_blocks", about,
-                        "this release counts whole blocks, so it would delete chunks or refuse events",
-                        fmt::format("Raise `retain_size` and `quota` above {} MiB.", (used.disk >> 20) + 1)});
-  };
-  chunk::Usage all;
-  for (const auto& entry : data.files.list(receiver.dir).value_or(std::vector<port::DirectoryEntry>())) {
-    const settings::Category& own = settings::options_of(receiver, entry.name);
-    if (!own.retain_size && !own.quota && !receiver.retain_size && !receiver.quota) continue;
-    const chunk::Usage used = usage_of_chunks(data.files, receiver.dir, entry.name);
-    check("category " + entry.name, own, used);
-    all += used;
-  }
-  check("receiver.dir", receiver, all);
-}
-
 /// Returns packed Obstacles.
 Result<std::string> examine(const RollbackQuestion& question, const settings::Settings& present, port::Files& files,
                             port::KeyedStore& store) {
   const auto next = settings::parse(question.configuration, io::host_name()).settings;
   const StoredData data{files, store, present, next ? *next : present};
-  PH_ASSIGN(Obstacles found, find_obstacles(data, question.version));
-  PH_TRY(find_long_queues(data, question.version, found));
-  if (release_has(question.version, ReleaseFeature::limits_in_blocks) &&
-      !release_has(question.version, ReleaseFeature::limits_in_bytes))
-    find_limits_in_blocks(data, found);
+  PH_ASSIGN(const Obstacles found, find_obstacles(data));
   return peer::pack(found);
 }
 
-Result<std::string> examine_node(const RollbackQuestion& question, const settings::Settings& present,
-                                 Duration timeout) {
-  auto response = io::ask_api(present.api.socket, {"POST", kRollbackPath, peer::pack(question)}, timeout);
+Result<std::string> examine_node(const RollbackQuestion& question, const settings::Settings& present) {
+  auto response = io::ask_api(present.api.socket, {"POST", kRollbackPath, peer::pack(question)}, kCheckTimeout);
   if (response && response->status == 200) return std::move(response->body);
   if (response) return fail(kNotChecked, admin::error_text(response->body));
   if (response.error().code != io::api_errors::unreachable) return std::unexpected(response.error());
@@ -100,18 +57,16 @@ Result<Obstacles> obstacles_of(const VersionChange& change) {
   PH_ASSIGN(const auto exists, io::PosixFiles().stat(store));
   if (!exists) return Obstacles{};
   PH_ASSIGN(const DataLevel level, io::read_data_level(store));
-  if (level != kUnmarkedLevel && is_older(change.version, level_name(level)))
+  if (is_older(change.version, level_name(level)))
     return Obstacles{{{"data_level", present->node.data_dir,
                        fmt::format("its data level is {}, so the node would not start", level_name(level)),
                        "Keep this release, or start the older one with an empty data directory: see \"Rollback after "
                        "finalizing\" in upgrade.md."}}};
   const RollbackQuestion question{change.version, next_configuration(change, features())};
-  // The older release opens this store in any case, so a node that hangs or has a full disk must not prevent it.
-  const bool optional = reads_all_data(change.version) && question.configuration == change.overlay.over(change.file);
-  if (optional && !is_older(change.version, level_name(kCurrentLevel))) return Obstacles{};
-  const auto packed = examine_node(question, *present, optional ? kOptionalCheckTimeout : kCheckTimeout);
-  if (!packed) return optional ? Result<Obstacles>() : std::unexpected(packed.error());
-  if (auto found = peer::unpack<Obstacles>(*packed)) return std::move(*found);
+  // With the same configuration no queue ends, so a node that hangs or has a full disk must not prevent the rollback.
+  if (question.configuration == change.overlay.over(change.file)) return Obstacles{};
+  PH_ASSIGN(const std::string packed, examine_node(question, *present));
+  if (auto found = peer::unpack<Obstacles>(packed)) return std::move(*found);
   return fail(kNotChecked, "the answer of the node is malformed");
 }
 

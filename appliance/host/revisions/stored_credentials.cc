@@ -2,8 +2,8 @@
 
 #include <ranges>
 
+#include "base/data_level.h"
 #include "base/log.h"
-#include "base/release_features.h"
 #include "core/settings/credentials.h"
 #include "core/settings/tree.h"
 #include "host/helper/durable_file.h"

@@ -1,9 +1,8 @@
-// Finds the data of a node that an older release would lose, reject or send twice. The configuration cannot tell: data
-// outlives the setting that has caused it. Changes nothing; any thread, also while the node runs.
+// Finds the waiting events that a rollback would strand, because the previous release starts with another
+// configuration. Changes nothing; any thread, also while the node runs.
 #pragma once
 
 #include <string>
-#include <string_view>
 #include <vector>
 
 #include "codec/peer/fields.h"
@@ -36,13 +35,7 @@ struct StoredData {
   const settings::Settings& next;  // with which the older release starts
 };
 
-/// Returns true if the release can use all data of this program, as long as level and settings permit it.
-bool reads_all_data(std::string_view version);
-
-/// Reads each waiting event once, unless reads_all_data(). Ignores the data level. Errors: file.*, store.*, spool.*.
-Result<Obstacles> find_obstacles(const StoredData& data, std::string_view version);
-
-/// Adds the MQTT queues that exceed the default limits of the release. Errors: store.*.
-Result<> find_long_queues(const StoredData& data, std::string_view version, Obstacles& out);
+/// Errors: file.*, store.*, spool.*.
+Result<Obstacles> find_obstacles(const StoredData& data);
 
 }  // namespace ph::host

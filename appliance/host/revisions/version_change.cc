@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <vector>
 
-#include "base/release_features.h"
+#include "base/data_level.h"
 #include "core/settings/difference.h"
 #include "core/settings/inputs.h"
 #include "host/revisions/refusal.h"

@@ -41,34 +41,10 @@ TEST(Features, finds_keys_and_values_in_each_row) {
 }
 
 TEST(Features, a_configuration_is_readable_from_its_newest_feature) {
-  EXPECT_EQ(readable_from(kPlainListener, "4.0", kLaterFeatures), "0.1.0");
+  EXPECT_EQ(readable_from(kPlainListener, "4.0", kLaterFeatures), "0.4.0");
   EXPECT_EQ(readable_from(with_listener(kDebugLevel), "4.0", kLaterFeatures), "2.0");
   EXPECT_EQ(readable_from(with_listener("mountpoint = \"t/\"\n") + kDebugLevel, "4.0", kLaterFeatures), "3.0");
   EXPECT_EQ(readable_from(with_listener("unknown = 1\n"), "4.0", kLaterFeatures), "4.0");
-}
-
-TEST(Features, a_gateway_outside_of_a_single_address_is_new_without_a_new_key) {
-  const std::string card = with_listener("[[system.interface]]\nname = \"wan\"\ngateway = \"192.0.2.1\"\n");
-  EXPECT_EQ(readable_from(card + "addresses = [\"192.0.2.9/24\"]\n", "4.0", features()), "0.1.0");
-  EXPECT_EQ(readable_from(card + "addresses = [\"192.0.2.9/32\"]\n", "4.0", features()), "0.3.0");
-}
-
-TEST(FeatureOfRate, is_new_only_for_protocols_that_had_none) {
-  const auto unreadable = [](const std::string& rest) {
-    return unreadable_features("[[upstream]]\nrate = '1MiB/s'\n" + rest, "0.2.0", features()).size();
-  };
-  EXPECT_EQ(unreadable("[[upstream]]\nprotocol = 'http'"), 0U);
-  EXPECT_EQ(unreadable("protocol = 'mqtt'"), 0U);
-  EXPECT_EQ(unreadable("protocol = 'http'"), 1U);
-  EXPECT_EQ(unreadable("protocol = 'syslog'"), 2U);
-}
-
-TEST(FeatureOfHeaders, is_new_only_for_a_bucket) {
-  const std::string headers = "[[upstream]]\nheaders = ['a: b']\n";
-  EXPECT_EQ(
-      unreadable_features(headers + "protocol = 'http'\n[[upstream]]\nprotocol = 's3'", "0.3.0", features()).size(),
-      0U);
-  EXPECT_EQ(unreadable_features(headers + "protocol = 's3'", "0.3.0", features()).size(), 1U);
 }
 
 TEST(VersionChange, has_no_effect_if_the_version_has_all_features) {

@@ -47,8 +47,8 @@ HelperAnswer unreadable(const HelperAnswer& effects, const std::string& version,
 std::string data_level_of_service() {
   const auto config = io::load_config("/etc/posthouse/posthouse.toml");
   const settings::Node node = config && config->settings ? config->settings->node : settings::Node{};
-  const DataLevel level = io::read_data_level(io::store_directory(node.data_dir)).value_or(kUnmarkedLevel);
-  return level == kUnmarkedLevel ? std::string() : std::string(level_name(level));
+  const auto level = io::read_data_level(io::store_directory(node.data_dir));
+  return level ? std::string(level_name(*level)) : std::string();
 }
 
 ReadBytes body_of(HelperRequest& request) {

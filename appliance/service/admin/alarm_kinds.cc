@@ -470,8 +470,7 @@ constexpr AlarmKind kAlarmKinds[] = {
     {"tail_copies_stopped", Severity::error,
      "A target lags, and the agent cannot copy the waiting lines of tailed files to the node's disk. A rotation can "
      "lose them.",
-     "Restore the target, or free space in node.data_dir. If the alarm names the data level, run `posthouse upgrade "
-     "finalize`."},
+     "Restore the target, or free space in node.data_dir."},
     {"update_failed", Severity::error,
      "A new version of the appliance has failed its health check, and the previous one runs again.",
      "Collect the cause with `posthouse support`, then install a corrected version with `posthouse image update`."},

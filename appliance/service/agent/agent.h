@@ -30,7 +30,6 @@
 #include <string_view>
 #include <vector>
 
-#include "base/data_level.h"
 #include "base/limits.h"
 #include "base/metrics.h"
 #include "base/result.h"
@@ -110,7 +109,6 @@ struct AgentOptions : settings::Agent {
   RunOptions run;
   std::vector<RouteOptions> routes;
   TailOptions tail;
-  std::function<DataLevel()> data_level = [] { return DataLevel::v0_2_0; };  // can rise while the agent runs
   /// The route (index) of a category; nullopt: none, the file stays.
   std::function<std::optional<size_t>(std::string_view category)> route_of;
   /// Returns the offset at which to start a file that is seen for the first time; empty: 0. For files that another

@@ -93,7 +93,6 @@ TEST(Agent, a_failing_store_is_tried_again_and_nothing_moves_meanwhile) {
 
 TEST(Agent, a_file_shorter_after_a_power_cut_goes_on_at_its_size_under_a_new_stream) {
   AgentBench b;
-  b.options.data_level = [] { return DataLevel::v0_3_0; };
   b.append("x.log", numbered("L", 1, 90));
   b.start();
   b.pass(3s);
@@ -115,7 +114,6 @@ TEST(Agent, lines_that_replace_delivered_and_unsynced_ones_after_a_power_cut_arr
   // The kernel has written `kept` of 400 lines, and the producer appends `added` before the agent starts.
   for (const auto& [kept, added] : {std::pair{300, 0}, {300, 5}, {300, 200}, {353, 5}, {353, 200}}) {
     AgentBench b;
-    b.options.data_level = [] { return DataLevel::v0_3_0; };
     b.options.sync = 1s;
     b.start();
     for (int second = 0; second < 40; ++second) {

@@ -20,7 +20,6 @@ struct LogBench : test::AgentBench {
     options.mode = settings::AgentMode::tail;
     options.directories = {{.dir = "/logs", .category = "{base}"}};
     options.tail = {.directory = "/data/tail", .descriptors_max = 1000};
-    options.data_level = [] { return DataLevel::v0_3_0; };
     for (const char* directory : {"/data", "/logs", "/away"}) files.make_directories(directory).value();
     files.append(kLog, "");
     wait(100ms);
@@ -275,7 +274,7 @@ TEST(AgentIdentity, a_short_file_with_the_content_of_a_deleted_one_is_delivered_
 
 TEST(AgentIdentity, unread_lines_of_a_file_that_returns_are_not_lost) {
   LogBench b;
-  b.options.data_level = [] { return DataLevel::v0_2_0; };  // without copies
+  b.options.tail.admit = [](uint64_t) -> Result<> { return fail(port::file_errors::no_space); };  // without copies
   b.start();
   b.write(10);
   b.wait(2s);

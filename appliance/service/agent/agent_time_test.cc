@@ -11,10 +11,9 @@ namespace ph::agent {
 namespace {
 
 struct TimeBench : test::AgentBench {
-  explicit TimeBench(settings::AgentMode mode, DataLevel level = kCurrentLevel) {
+  explicit TimeBench(settings::AgentMode mode) {
     options.mode = mode;
     options.tail = {.directory = "/data/tail", .descriptors_max = 1000};
-    options.data_level = [level] { return level; };
     options.routes = {{"all", {{"fra", false}, {"ams", false}}}};
     files.make_directories("/data").value();
     files.make_durable("/data");
@@ -71,19 +70,6 @@ TEST_P(LineTimes, are_not_stored_while_the_targets_keep_up) {
     ASSERT_EQ(b.stored_pages(), 0U);
   }
   EXPECT_EQ(b.times(), b.written);
-}
-
-TEST_P(LineTimes, stay_in_memory_at_an_older_data_level) {
-  TimeBench b(GetParam(), DataLevel::v0_3_0);
-  b.start();
-  for (int i = 0; i < 5; ++i) b.write();
-  for (int i = 0; i < 5; ++i, b.loop.advance(1s)) b.puller(0).run();
-  EXPECT_EQ(b.times(), b.written);
-  b.stop();
-  EXPECT_EQ(b.stored_pages(), 0U);
-  b.start();
-  b.pass(5s);
-  EXPECT_EQ(b.times("all/ams"), std::vector(5, b.written.back()));
 }
 
 TEST(LineTimesOfAgent, the_copy_of_a_deleted_file_has_them) {

@@ -6,7 +6,6 @@
 
 #include "base/coding.h"
 #include "base/log.h"
-#include "base/release_features.h"
 #include "base/stored_records.h"
 #include "service/agent/agent_source.h"
 #include "service/agent/ledger.h"
@@ -106,7 +105,6 @@ void Arrivals::touch(const Generation& g) {
 
 /// Adds the changes of the stored pages. Without `keeps`, none of them stays.
 void Arrivals::stage(Generation& g, bool keeps, port::WriteBatch& to) const {
-  keeps = keeps && level_has(parts_.options.data_level(), ReleaseFeature::arrival_times);
   const ArrivalTimes::Pages pages = keeps ? g.arrivals.times.pages() : ArrivalTimes::Pages{};
   const ArrivalTimes::Pages before = std::exchange(g.arrivals.stored_pages, pages);
   const uint64_t changed = g.arrivals.times.take_changed_page();
@@ -163,7 +161,6 @@ void Arrivals::forget(Generation& g) {
   write_with_ledger(batch);
 }
 
-/// Visits all files, because the data level may have been raised since their last change.
 void Arrivals::stop() {
   stopped_ = true;
   timer_->cancel();

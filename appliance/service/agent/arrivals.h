@@ -4,7 +4,7 @@
 // Bounds: kPartsMax for one file, and about kPartsInAll for all. Beyond them, the times of the largest backlogs become
 // coarser, which is logged.
 //
-// Store entries, from data level 0.4.0 on: a/t/<8 id><8 page number>, both big-endian; arrival_times.h has the value.
+// Store entries a/t/<8 id><8 page number>, both big-endian; arrival_times.h has the value.
 // They are written without a sync, and only for lines that wait.
 #pragma once
 

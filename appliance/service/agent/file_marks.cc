@@ -3,7 +3,6 @@
 #include <algorithm>
 
 #include "base/coding.h"
-#include "base/release_features.h"
 #include "base/stored_records.h"
 #include "service/agent/ledger.h"
 #include "service/agent/source_reader.h"
@@ -26,10 +25,6 @@ std::vector<CursorFingerprint> decode_marks(ByteView value) {
   return marks;
 }
 
-bool may_mark(const Parts& parts) {
-  return level_has(parts.options.data_level(), ReleaseFeature::file_marks);
-}
-
 bool add_mark(Generation& g, const CursorFingerprint& mark) {
   if (mark.length == 0 || (!g.sync.marks.empty() && mark.end <= g.sync.marks.back().end)) return false;
   if (g.sync.marks.size() == kMarksMax) g.sync.marks.erase(g.sync.marks.begin());
@@ -46,7 +41,6 @@ std::string marks_key(StreamId id) {
 }
 
 bool mark_instead_of_sync(Parts& parts, Generation& g, bool delivered) {
-  if (!may_mark(parts)) return false;
   const Cursor& slowest = **std::ranges::min_element(g.cursors, {}, [](const auto& c) { return c->settled; });
   const bool adds = add_mark(g, slowest.window);
   // A round begins after the syncs of the previous one, so `synced` is on disk. One mark below it is enough.
@@ -59,7 +53,7 @@ bool mark_instead_of_sync(Parts& parts, Generation& g, bool delivered) {
 
 void mark_before_unsynced(Parts& parts, const Cursor& c, uint64_t next) {
   Generation& g = *c.generation;
-  if (c.read > g.sync.size || next <= g.sync.size || !g.readable() || !may_mark(parts)) return;
+  if (c.read > g.sync.size || next <= g.sync.size || !g.readable()) return;
   if (add_mark(g, c.read_window) || (!g.sync.marks_stored && !g.sync.marks.empty())) store_marks(parts, g);
 }
 
@@ -67,7 +61,7 @@ void mark_without_sync(Parts& parts, Generation& g) {
   CursorFingerprint last = g.tail.copied.window;
   for (const auto& c : g.cursors)
     if (c->read_window.end > last.end) last = c->read_window;
-  if (may_mark(parts) && add_mark(g, last)) store_marks(parts, g);
+  if (add_mark(g, last)) store_marks(parts, g);
 }
 
 std::string encode_marks(const Generation& g) {

@@ -1,7 +1,7 @@
 // Marks: fingerprints of a source file at its last rounds of syncs. After a power cut they show where its old lines
 // end, also if a producer has appended others before the agent starts (docs/power_cuts.md).
 //
-// Store entry a/m/<8 id, big-endian>, from data level 0.3.0 on:
+// Store entry a/m/<8 id, big-endian>:
 //   u8 version 1; for each mark, ascending: varint end, varint length, u64 hash
 #pragma once
 

@@ -10,7 +10,7 @@ namespace {
 
 enum class CutTarget : uint8_t { upstream, local, local_beside_dead, tail_copy };
 
-class FileMarksTest : public testing::TestWithParam<std::tuple<CutTarget, DataLevel, int, int>> {
+class FileMarksTest : public testing::TestWithParam<std::tuple<CutTarget, int, int>> {
  protected:
   void run(Duration time, CutTarget target) {
     for (Duration passed{}; passed < time; passed += 100ms) {
@@ -27,8 +27,7 @@ class FileMarksTest : public testing::TestWithParam<std::tuple<CutTarget, DataLe
 };
 
 TEST_P(FileMarksTest, no_line_is_skipped_and_marks_prevent_duplicates) {
-  const auto [target, level, sync_seconds, added] = GetParam();
-  b.options.data_level = [at = level] { return at; };
+  const auto [target, sync_seconds, added] = GetParam();
   b.options.sync = std::chrono::seconds(sync_seconds);
   if (target == CutTarget::local_beside_dead) b.options.routes[0].targets.push_back({"dead"});
   if (target == CutTarget::tail_copy) b.options.mode = settings::AgentMode::tail;
@@ -49,24 +48,16 @@ TEST_P(FileMarksTest, no_line_is_skipped_and_marks_prevent_duplicates) {
   const auto expected = test::lines_of("x", test::numbered("L", 0, 1010) + test::numbered("M", 0, added));
   const auto& lines = b.far().lines;
   EXPECT_EQ(std::set(lines.begin(), lines.end()), std::set(expected.begin(), expected.end()));
-  if (level == DataLevel::v0_3_0) {
-    EXPECT_EQ(lines.size(), expected.size());
-  } else {
-    EXPECT_FALSE(b.store.get(marks_key(b.far().blocks.front().id.stream)).value());
-    // A file that has grown over the cursor again counts as rewritten.
-    EXPECT_EQ(b.agent->stats().truncated, added > 10 ? 1U : 0U);
-    EXPECT_EQ(b.puller().source.counters().maybe_duplicate, added > 10 ? 0U : 1000U + static_cast<unsigned>(added));
-  }
+  EXPECT_EQ(lines.size(), expected.size());
 }
 
 INSTANTIATE_TEST_SUITE_P(Targets, FileMarksTest,
                          testing::Combine(testing::Values(CutTarget::upstream, CutTarget::local,
                                                           CutTarget::local_beside_dead),
-                                          testing::Values(DataLevel::v0_2_0, DataLevel::v0_3_0), testing::Values(0, 5),
-                                          testing::Values(0, 4, 50)));
-INSTANTIATE_TEST_SUITE_P(Outage, FileMarksTest,
-                         testing::Combine(testing::Values(CutTarget::tail_copy), testing::Values(DataLevel::v0_3_0),
                                           testing::Values(0, 5), testing::Values(0, 4, 50)));
+INSTANTIATE_TEST_SUITE_P(Outage, FileMarksTest,
+                         testing::Combine(testing::Values(CutTarget::tail_copy), testing::Values(0, 5),
+                                          testing::Values(0, 4, 50)));
 
 }  // namespace
 }  // namespace ph::agent

@@ -67,7 +67,7 @@ Result<CursorFingerprint> fingerprint_at(port::File& file, uint64_t end, size_t 
 }  // namespace
 
 bool LineIds::enabled() const {
-  return !parts_.options.run.ids_file.empty() && level_has(parts_.options.data_level(), ReleaseFeature::line_ids);
+  return !parts_.options.run.ids_file.empty();
 }
 
 // --- start and stop

@@ -2,7 +2,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "base/release_features.h"
 #include "codec/event/passed_over.h"
 #include "core/agent/line_encoding.h"
 #include "port/read_range.h"
@@ -59,7 +58,6 @@ SourceReader::Outcome SourceReader::read_converted(Cursor& c, port::File& file, 
                       .bytes_max = std::clamp(bytes_max, kReadMin, limits::kBlockBytesMax),
                       .until = reading.until,
                       .dropped_apart = c.source == nullptr,
-                      .tables = level_has(parts_.options.data_level(), ReleaseFeature::line_tables),
                       .time_key = g.settings.route ? ByteView(g.settings.route->time_key) : ByteView(),
                       .fields = Conversions::fields_of(g, reading.conversion)};
   packing.arrival = [&g, span = ArrivalTimes::Span{}, from = UINT64_MAX](uint64_t position) mutable {

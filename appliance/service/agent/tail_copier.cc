@@ -5,7 +5,6 @@
 
 #include "base/counted.h"
 #include "base/log.h"
-#include "base/release_features.h"
 #include "codec/event/passed_over.h"
 #include "service/agent/agent_source.h"
 #include "service/agent/conversions.h"
@@ -26,10 +25,6 @@ constexpr Duration kCopyTurn = 10ms;
 constexpr Duration kCopyAtStop = 1s;  // for files that a start can find again
 constexpr size_t kWokenPerRound = 64;
 constexpr uint64_t kUnsyncedCopyMax = uint64_t{32} << 20;
-
-bool may_copy(const Parts& parts) {
-  return level_has(parts.options.data_level(), ReleaseFeature::tail_copies);
-}
 
 uint64_t needed_from(const Generation& g) {
   uint64_t first = g.size;
@@ -84,7 +79,7 @@ void TailCopier::hurry(Generation& g) {
 void TailCopier::copy_now(Generation& g) {
   const auto it = watched_.find(g.id);
   if (it == watched_.end() || !parts_.running || !lines_wait(g) || caught_up(g)) return;
-  if (may_copy(parts_) && (!refusal_ || g.state == GenerationState::draining)) {
+  if (!refusal_ || g.state == GenerationState::draining) {
     Cursor& c = place_cursor(g, it->second);
     const SourceReader::Outcome outcome = parts_.reader->read(c, limits::kBlockBytesMax);
     if (outcome.read) (void)advance(g, c, outcome);  // after a failure, the next turn reports it
@@ -101,7 +96,6 @@ bool TailCopier::caught_up(const Generation& g) const {
 }
 
 void TailCopier::round() {
-  unprotected_ = 0;
   for (size_t n = std::min(kWokenPerRound, watched_.size()); n > 0; --n) {
     const auto next = watched_.upper_bound(last_woken_);
     last_woken_ = (next == watched_.end() ? watched_.begin() : next)->first;
@@ -125,7 +119,6 @@ void TailCopier::examine(StreamId id) {
       if (ignored_for(*c) >= kCopyRound && pause_positions(*c)) parts_.ledger->touch(*c);
     note_size(*g);
     enqueue(*g, watched);
-    unprotected_ += !may_copy(parts_) && g->state == GenerationState::draining && !g->in_archive();
   }
   if (watched.queued) return;
   if (!waits || (lagging && caught_up(*g))) awake_.erase(id);
@@ -176,7 +169,7 @@ void TailCopier::note_size(Generation& g) {
 }
 
 void TailCopier::enqueue(const Generation& g, Watched& watched) {
-  if (watched.queued || g.seen.unreadable || !may_copy(parts_) || caught_up(g)) return;
+  if (watched.queued || g.seen.unreadable || caught_up(g)) return;
   watched.queued = true;
   g.state == GenerationState::draining ? queue_.push_front(g.id) : queue_.push_back(g.id);
   if (!refusal_ && !turn_timer_->pending()) turn_timer_->start({}, [this] { turn(); });
@@ -206,7 +199,7 @@ void TailCopier::copy_next() {
   queue_.pop_front();
   Watched& watched = watched_.at(id);
   Generation* const g = parts_.table->find(id);
-  const bool due = g && lines_wait(*g) && !caught_up(*g) && may_copy(parts_);
+  const bool due = g && lines_wait(*g) && !caught_up(*g);
   const Result<bool> more = due ? copy_block(*g, place_cursor(*g, watched)) : false;
   if (!more) refusal_ = more.error();
   watched.queued = !more || *more;
@@ -308,11 +301,6 @@ void TailCopier::add_alarms(std::vector<AgentAlarm>& to) const {
     to.push_back({"tail_copies_stopped", directory,
                   "waiting lines of " + counted(queue_.size(), "tailed file") +
                       " are not copied, so a rotation can lose them: " + refusal_->to_string()});
-  else if (unprotected_ > 0 && !directory.empty())
-    to.push_back({"tail_copies_stopped", directory,
-                  "waiting lines of " + counted(unprotected_, "deleted file") +
-                      " are not copied at this data level, so a restart can lose them: run `posthouse upgrade "
-                      "finalize`"});
 }
 
 }  // namespace ph::agent

@@ -70,7 +70,6 @@ class TailCopier {
   StreamId last_woken_;
   std::deque<StreamId> queue_;    // of files with lines to copy, which take turns
   std::optional<Error> refusal_;  // why the first file of the queue waits
-  size_t unprotected_ = 0;        // deleted files whose lines wait at a data level without copies
   bool syncing_ = false;
 };
 

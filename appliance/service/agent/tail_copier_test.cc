@@ -13,7 +13,6 @@ struct TailBench : test::AgentBench {
     options.mode = settings::AgentMode::tail;
     options.rescan_interval = 2s;
     options.tail = {.directory = "/data/tail", .descriptors_max = 1000};
-    options.data_level = [] { return DataLevel::v0_3_0; };
     files.make_directories("/data").value();
     files.make_durable("/data");
   }

@@ -3,7 +3,6 @@
 #include <algorithm>
 
 #include "base/log.h"
-#include "base/release_features.h"
 #include "codec/event/original_text.h"
 #include "codec/event/passed_over.h"
 #include "service/agent/conversions.h"
@@ -28,9 +27,8 @@ filter::Filter::Outcome filter_record(const event::Record& record, const filter:
 }  // namespace
 
 SourceReader::Outcome TailCopyReader::read(Cursor& c, size_t bytes_max) {
-  Filling batch{
-      RecordPacker(parts_.reader->head_of(c, {}), level_has(parts_.options.data_level(), ReleaseFeature::line_tables)),
-      Conversions::at_read(c), std::clamp(bytes_max, SourceReader::kReadMin, limits::kBlockBytesMax)};
+  Filling batch{RecordPacker(parts_.reader->head_of(c, {})), Conversions::at_read(c),
+                std::clamp(bytes_max, SourceReader::kReadMin, limits::kBlockBytesMax)};
   if (const auto filled = fill(c, batch); !filled) {
     ++parts_.tail_stats.tail_copy_failures;
     log_warn("tail_copy_not_read", {{"path", parts_.path(*c.generation)}, {"error", filled.error().to_string()}});

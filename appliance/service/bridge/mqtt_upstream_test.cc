@@ -45,7 +45,8 @@ struct MqttUpstreamTest : testing::Test {
   MqttUpstreamOptions options;
   uint64_t appended = 0;
   bool room = true;  // for received messages
-  bool may_park = true;
+  test::MemoryFiles parking_disk;
+  commit::DiskReserve parking_reserve{loop, parking_disk, "/", 1000};
   bool granted = false;
 
   // One process.
@@ -68,10 +69,9 @@ struct MqttUpstreamTest : testing::Test {
     received = spool::SegmentLog::open({"in", "/data/in", 1 << 20}, files, store, random).value();
     committer = std::make_unique<commit::Committer>(loop, disk, store);
     retention = std::make_unique<spool::LogRetention>(*log, std::vector<std::string>{"hq"});
-    source = spool::ParkingSource::open(
-                 {.route = "r", .target = "hq"},
-                 {*log, *retention, loop, disk, files, store, dead, "/data", 1 << 20, [this] { return may_park; }})
-                 .value();
+    spool::ParkingContext context{*log, *retention, loop, disk, files, store, dead, "/data", 1 << 20};
+    context.reserve = &parking_reserve;
+    source = spool::ParkingSource::open({.route = "r", .target = "hq"}, context).value();
     auto queue = std::make_unique<BridgeQueue>(BridgeQueueOptions{.name = "hq",
                                                                   .broker = broker_id(kHere, "hq"),
                                                                   .topics = {{"#", "hq/{topic}", ""}},
@@ -313,7 +313,7 @@ TEST_F(MqttUpstreamTest, refused_messages_become_dead_letters_and_hold_no_others
 }
 
 TEST_F(MqttUpstreamTest, a_spool_that_cannot_park_waits_for_the_grant_or_for_room) {
-  may_park = false;
+  const auto capacity = std::exchange(parking_disk.capacity, 1);
   broker.answer = [this](const mqtt::Publish& m) {
     const bool denied = m.payload == "8" || (m.payload == "3" && !granted);
     return denied ? mqtt::ReasonCode::not_authorized : mqtt::ReasonCode::success;
@@ -334,7 +334,7 @@ TEST_F(MqttUpstreamTest, a_spool_that_cannot_park_waits_for_the_grant_or_for_roo
   granted = true;
   wait();
   EXPECT_EQ(upstream->status().receivers[0].held_streams, 1U);
-  may_park = true;
+  parking_disk.capacity = capacity;
   wait();
   EXPECT_EQ(source->queues().all().size(), 1U);
   EXPECT_EQ(arrivals().size(), broker.delivered.size());

@@ -151,7 +151,6 @@ TEST_P(Backlogs, a_message_for_many_sessions_counts_once) {
 }
 
 TEST_P(Backlogs, the_longest_absent_sessions_are_evicted_when_the_budget_is_reached) {
-  rig.broker().indexes().data_level = kCurrentLevel;
   rig.broker().budgets().disk().set_free(8'000'000);
   for (const char* topic : {"a", "b", "c", "d", "e", "f", "g", "h"}) {
     leave(join(std::string(topic) + ":1"));
@@ -166,7 +165,6 @@ TEST_P(Backlogs, the_longest_absent_sessions_are_evicted_when_the_budget_is_reac
 }
 
 TEST_P(Backlogs, a_connected_subscriber_is_evicted_only_when_it_is_stuck) {
-  rig.broker().indexes().data_level = kCurrentLevel;
   rig.broker().budgets().disk().set_free(8'000'000);
   BacklogReader& slow = join("t/#:1");
   slow.hangs = true;
@@ -183,7 +181,6 @@ TEST_P(Backlogs, a_connected_subscriber_is_evicted_only_when_it_is_stuck) {
 }
 
 TEST_P(Backlogs, a_disk_that_another_program_fills_evicts_no_small_backlog) {
-  rig.broker().indexes().data_level = kCurrentLevel;
   rig.broker().budgets().disk().set_free(80'000'000);
   BacklogReader& away = join("t/#:1");
   leave(away);

@@ -10,7 +10,6 @@
 #include <functional>
 #include <mutex>
 
-#include "base/data_level.h"
 #include "core/cluster/filter_summary.h"
 #include "core/cluster/hybrid_clock.h"
 #include "core/mqtt_topics/filter_index.h"
@@ -76,7 +75,6 @@ class ClusterState {
   std::atomic<uint64_t> parked_bytes{0};
   Counter commands_denied;  // the hub's part of session::Counters::commands_denied
   std::atomic<uint64_t> gap_disconnects{0};
-  std::atomic<DataLevel> data_level{kUnmarkedLevel};
   std::atomic<Instant> owned_until{Instant::min()};
   std::atomic<Instant> routes_until{Instant::min()};
   std::atomic<bool> discarding{false};  // another node has the durable sessions, so they end here without their wills

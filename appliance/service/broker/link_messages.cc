@@ -130,7 +130,7 @@ void LinkMessages::end_without_subscriber(const session::Message& message) {
 
 /// Without records, messages are kept in memory only.
 bool LinkMessages::may_store() const {
-  return indexes_.has(ReleaseFeature::earlier_subscriptions) && context_.budgets.disk().free() > 0;
+  return context_.budgets.disk().free() > 0;
 }
 
 void LinkMessages::write() {

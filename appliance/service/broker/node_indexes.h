@@ -23,19 +23,19 @@ struct NodeIndexes {
 
   explicit NodeIndexes(size_t workers) : filters(workers) {}
 
-  /// Returns true if the node may write the records of this feature.
+  /// Returns true if the node may use this feature.
   bool has(ReleaseFeature feature) const { return level_has(data_level, feature); }
   /// Returns true if retained messages get stamps, and their deletions are remembered.
-  bool stamps() const { return has_any_link && has(ReleaseFeature::message_details); }
+  bool stamps() const { return has_any_link; }
   /// Call before the loops run.
   void begin_run(const NodeId& node, uint64_t random) {
     origin = link::origin_of_run(link::retained_origin(node.bytes()), random);
     retained.history().begin_run(origin);
   }
 
-  std::atomic<bool> has_any_link{false};              // the node sends to or receives from other posthouse nodes
-  uint64_t origin = 0;                                // of the stamps of this run
-  std::atomic<DataLevel> data_level{kUnmarkedLevel};  // of the node
+  std::atomic<bool> has_any_link{false};             // the node sends to or receives from other posthouse nodes
+  uint64_t origin = 0;                               // of the stamps of this run
+  std::atomic<DataLevel> data_level{kCurrentLevel};  // of the node
 
   WorkerFilters filters;                  // empty with one worker
   std::atomic<bool> change_noted{false};  // BrokerOptions::on_filters was called after the filters were last read

@@ -70,7 +70,7 @@ void RouteReplica::remove_all(Client& client, uint32_t to) {
 // --- the history of subscriptions. Those of durable sessions have their own records.
 
 void RouteReplica::follow_links() {
-  const bool wanted = context_.durable && shared_.has_links && shared_.has(ReleaseFeature::earlier_subscriptions);
+  const bool wanted = context_.durable && shared_.has_links;
   if (wanted == reports_history_) return;
   reports_history_ = true;
   for (const Client* client : context_.sorted_clients)

@@ -46,7 +46,7 @@ class RouteReplica {
   void remove_all(Client& client, uint32_t to);
   /// Announces Client::member_state() to the shared groups of the session.
   void announce_online(Client& client);
-  /// Call regularly: begins or ends to report subscriptions to the SubscriptionHistory, if a reload or a new data level
+  /// Call regularly: begins or ends to report subscriptions to the SubscriptionHistory, if a reload
   /// requires that.
   void follow_links();
 

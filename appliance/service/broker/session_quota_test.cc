@@ -82,7 +82,6 @@ TEST_P(Quota, a_client_that_makes_many_sessions_keeps_no_other_user_out) {
 TEST_P(Quota, the_session_that_is_offline_longest_makes_room_even_with_messages) {
   options.sessions = {10, 3, SIZE_MAX};
   open();
-  clock.enable(true);  // as data level 0.4.0 does
   rig->journal().elapsed = &clock;
   for (const char* id : {"a", "b"}) {
     leave(std::string("id=") + id, "t");
@@ -99,9 +98,10 @@ TEST_P(Quota, the_session_that_is_offline_longest_makes_room_even_with_messages)
   EXPECT_THAT(login("id=a2" + kAlice), HasSubstr("success")) << "another user";
 }
 
-TEST_P(Quota, sessions_with_messages_stay_at_an_older_data_level_and_do_not_pile_up) {
+TEST_P(Quota, sessions_with_messages_stay_until_an_upgrade_is_finalized_and_do_not_pile_up) {
   options.sessions = {3, SIZE_MAX, SIZE_MAX};
   open();
+  rig->broker().indexes().data_level = DataLevel::raised;
   ASSERT_THAT(login("id=p"), HasSubstr("success"));
   MqttClient& p = *last;
   for (int i = 0; i < 20 && login("id=" + std::to_string(i) + kKept).contains("success"); ++i) {
@@ -111,6 +111,11 @@ TEST_P(Quota, sessions_with_messages_stay_at_an_older_data_level_and_do_not_pile
   }
   EXPECT_EQ(rig->stats().limit_sessions, 1U);
   EXPECT_EQ(rig->stats().dropped_session_ended, 0U);
+  rig->advance(2s);
+  rig->broker().indexes().data_level = kCurrentLevel;
+  rig->advance(2s);
+  EXPECT_THAT(login("id=late" + kKept), HasSubstr("success"));
+  EXPECT_EQ(rig->stats().sessions_evicted, 1U);
 }
 
 TEST_P(Quota, the_user_with_the_most_offline_sessions_makes_room) {
@@ -202,7 +207,6 @@ TEST_P(Quota, wills_and_messages_for_later_count_as_well) {
 
 TEST_P(Quota, a_user_that_fills_the_disk_evicts_only_its_own_sessions) {
   open();
-  rig->broker().indexes().data_level = kCurrentLevel;
   session::DiskPool& disk = rig->broker().budgets().disk();
   disk.set_free(2'400'000);
   leave("id=a" + kAlice, "alice");

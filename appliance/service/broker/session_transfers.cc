@@ -1,6 +1,5 @@
 #include "service/broker/session_transfers.h"
 
-#include "base/release_features.h"
 #include "codec/mqtt/text.h"
 
 namespace ph::broker {
@@ -15,7 +14,6 @@ constexpr size_t kFrontMessages = 2048;
 constexpr size_t kFrontBytes = size_t{8} << 20;
 constexpr size_t kFrontPageMessages = 256;
 constexpr size_t kShortQueueBytes = size_t{16} << 10;  // a longer queue stays behind as a backlog, if possible
-constexpr uint64_t kMemoryPerMovedByte = 8;  // of small messages: entries, spool records, batches for disk and replica
 
 /// Returns how many entries of a queue have to keep their packet ids. After a crash, the client can have QoS 2 messages
 /// that the stored session counts as unsent. At most one window of completed ones is still stored before them.
@@ -53,10 +51,6 @@ void SessionTransfers::on(const ExportSession& m) {
   export_when_idle(m, context_.loop.now() + kExportTimeout);
 }
 
-bool SessionTransfers::moves_in_pages() const {
-  return level_has(context_.hub->state.data_level, ReleaseFeature::moved_queues);
-}
-
 /// Waits for the results of the client's own messages, so that its next ones, from another node, come after them. A
 /// session never moves without the result of a QoS 2 message, because the client could then publish it twice.
 void SessionTransfers::export_when_idle(const ExportSession& m, Instant deadline) {
@@ -78,14 +72,9 @@ void SessionTransfers::export_when_idle(const ExportSession& m, Instant deadline
   });
 }
 
-uint64_t SessionTransfers::queue_bytes_max() const {
-  return moves_in_pages() ? UINT64_MAX : context_.options.memory_max / kMemoryPerMovedByte;
-}
-
 /// Reads the entries that leave together with their session. They include those that keep their packet ids.
 /// `only_sent`: no entry after the first `maybe_sent` ones needs its id.
 session::KeptPage SessionTransfers::load_front(uint64_t uid, size_t maybe_sent, bool only_sent) {
-  if (!moves_in_pages()) return context_.durable->load(uid, 0, SIZE_MAX, SIZE_MAX, {});
   session::KeptPage front;
   const size_t bytes_max = only_sent ? kShortQueueBytes : kFrontBytes;
   size_t needed = maybe_sent, bytes = 0;

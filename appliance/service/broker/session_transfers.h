@@ -26,12 +26,9 @@ class SessionTransfers {
 
   void on(const ExportSession& m);
   void on(ImportSession& m);
-  /// Returns the size of the longest queue that can move.
-  uint64_t queue_bytes_max() const;
 
  private:
   void export_when_idle(const ExportSession& m, Instant deadline);
-  bool moves_in_pages() const;
   session::KeptPage load_front(uint64_t uid, size_t maybe_sent, bool only_sent);
   void export_now(Client& client, const ExportSession& m);
   void unlock(const std::string& key);

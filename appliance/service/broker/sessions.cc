@@ -13,20 +13,12 @@ constexpr uint32_t kFormerDefaultExpiry = 2 * 3600;  // seconds; of broker.sessi
 constexpr Duration kPauseMin = 10s;                  // a shorter one is not worth a new record for each session
 constexpr Duration kUptimeIntervalMax = 1h;          // an idle node should not wear its flash memory out
 
-/// Returns whether the data level permits to delete the messages of a session for a new one. Release 0.3.0 kept them.
-bool evicts_messages(const WorkerContext& context) {
-  static_assert(
-      feature_row(ReleaseFeature::session_eviction).since == feature_row(ReleaseFeature::message_details).since,
-      "the clock of the journal shows the level of the second feature");
-  return !context.durable || context.durable->clock().stores_readings();
-}
-
 /// Lets an offline session make room for new ones. That of a gateway never does, because the number of devices must not
 /// cost its commands. Certificates limit the number of gateways.
-void offer_for_eviction(const WorkerContext& context, Client& client) {
+void offer_for_eviction(const WorkerContext& context, Client& client, bool with_messages) {
   const session::Session& session = *client.session;
   const bool empty = session.queued() == 0 && session.in_flight() == 0;
-  if (session::is_gateway_session(session.owner()) || (!empty && !evicts_messages(context))) return;
+  if (session::is_gateway_session(session.owner()) || (!empty && !with_messages)) return;
   client.quota.offer(session.detached_at(), {context.index, session.key(), client.uid});
 }
 
@@ -34,7 +26,7 @@ void offer_for_eviction(const WorkerContext& context, Client& client) {
 
 Sessions::Sessions(WorkerContext& context, Connections& connections, RouteReplica& routes, Router& router,
                    DurableAcks& acks, EventDelivery& events, RetainedOffers& offers, Backpressure& backpressure,
-                   Wills& wills)
+                   Wills& wills, const NodeIndexes& indexes)
     : context_(context),
       connections_(connections),
       routes_(routes),
@@ -44,7 +36,8 @@ Sessions::Sessions(WorkerContext& context, Connections& connections, RouteReplic
       events_(events),
       offers_(offers),
       backpressure_(backpressure),
-      wills_(wills) {}
+      wills_(wills),
+      indexes_(indexes) {}
 
 uint64_t Sessions::new_uid() {
   return context_.durable ? context_.durable->next() : uint64_t{context_.index} << 48 | ++last_uid_;
@@ -127,7 +120,7 @@ void Sessions::end(Client& client, bool removed) {
 
 void Sessions::evict(Client& client) {
   PH_ASSERT(!client.connection, "a session in use is never displaced");
-  if (!evicts_messages(context_) && !client.session->vacant()) return client.quota.withdraw();
+  if (!evicts_messages() && !client.session->vacant()) return client.quota.withdraw();
   context_.counters.sessions_evicted.add();
   log_debug("session_evicted", {{"client_id", client.session->client_id()}});
   end_for(client, DropReason::session_evicted);
@@ -221,7 +214,7 @@ void Sessions::schedule(Client& client) {
   unschedule(client);
   session::Session& session = *client.session;
   follow_setting(session);
-  offer_for_eviction(context_, client);
+  offer_for_eviction(context_, client, evicts_messages());
   client.due = client.will.due;
   const auto ends_at = session.ends_at();
   if (ends_at && (!client.due || *ends_at < *client.due)) client.due = ends_at;
@@ -262,9 +255,14 @@ void Sessions::end_pause(Instant now) {
   }
 }
 
+/// Returns whether a new session may cost the messages of an offline one. An upgrade deletes no stored data.
+bool Sessions::evicts_messages() const {
+  return !context_.durable || indexes_.has(ReleaseFeature::session_eviction);
+}
+
 void Sessions::record_uptime() {
   uptime_recorded_ = context_.loop.now();
-  if (!context_.durable || !context_.durable->clock().stores_readings() || !context_.publishes_wills()) return;
+  if (!context_.durable || !context_.publishes_wills()) return;
   const auto stored = std::ranges::find_if(due_, [](const auto& due) { return due.second->session->durable(); });
   if (stored != due_.end()) context_.durable->touch(*stored->second->session);
 }
@@ -273,15 +271,9 @@ void Sessions::record_uptime() {
 /// is a tenth of the expiry of the session that ends next.
 void Sessions::keep_uptime(Instant now) {
   if (!context_.durable) return;
-  if (!context_.durable->clock().stores_readings()) {
-    lacks_uptime_ = true;
-    return;
-  }
-  if (std::exchange(lacks_uptime_, false))  // the data level has risen
-    for (const auto& [due, client] : due_) {
+  if (std::exchange(lacks_uptime_, false))
+    for (const auto& [due, client] : due_)
       if (client->session->durable()) context_.durable->touch(*client->session);
-      offer_for_eviction(context_, *client);
-    }
   if (due_.empty()) {
     uptime_recorded_ = now;
     return;
@@ -301,6 +293,11 @@ void Sessions::tick(Instant now) {
   }
   if (paused_since_) end_pause(now);
   keep_uptime(now);
+  if (!evicts_messages()) {
+    withholds_offers_ = true;
+  } else if (std::exchange(withholds_offers_, false)) {  // the data level has risen
+    for (const auto& [due, client] : due_) offer_for_eviction(context_, *client, true);
+  }
   while (!due_.empty() && due_.begin()->first.first <= now) {
     Client& client = *due_.begin()->second;
     unschedule(client);

@@ -24,7 +24,8 @@ namespace ph::broker {
 class Sessions {
  public:
   Sessions(WorkerContext& context, Connections& connections, RouteReplica& routes, Router& router, DurableAcks& acks,
-           EventDelivery& events, RetainedOffers& offers, Backpressure& backpressure, Wills& wills);
+           EventDelivery& events, RetainedOffers& offers, Backpressure& backpressure, Wills& wills,
+           const NodeIndexes& indexes);
 
   GroupBacklogs& backlogs() { return backlogs_; }
   uint64_t new_uid();
@@ -69,6 +70,7 @@ class Sessions {
   void restore_ending(uint64_t uid, const session::SessionRecord& record);
 
  private:
+  bool evicts_messages() const;
   void close_when_stored(ClientConnection& connection);
   void end_for(Client& client, session::SessionDrop why);
   bool expired(const session::Session& session) const;
@@ -87,13 +89,15 @@ class Sessions {
   RetainedOffers& offers_;
   Backpressure& backpressure_;
   Wills& wills_;
+  const NodeIndexes& indexes_;
   std::map<std::pair<Instant, uint64_t>, Client*> due_;        // by Client::due and uid
   std::vector<std::weak_ptr<const session::Session>> ending_;  // ended sessions whose messages may not be gone yet
   uint64_t last_uid_ = 0;
   uint32_t setting_ = context_.options.session_expiry_seconds();  // at the last tick
   std::optional<Instant> paused_since_;  // while clients cannot resume their sessions on this node of a cluster
   Instant uptime_recorded_ = context_.loop.now();
-  bool lacks_uptime_ = false;  // some records of offline sessions may be older than version 4
+  bool withholds_offers_ = !evicts_messages();  // of sessions with messages, for eviction
+  bool lacks_uptime_ = false;                   // some records of offline sessions may be older than version 4
 };
 
 }  // namespace ph::broker

@@ -51,7 +51,8 @@ Worker::Worker(uint32_t index, const BrokerParts& broker, port::Loop& loop, port
       offers_(context_, retained_),
       subscriptions_(context_, connections_, access_, routes_, offers_, events_),
       wills_(context_, access_, retained_, publishing_),
-      sessions_(context_, connections_, routes_, router_, acks_, events_, offers_, backpressure_, wills_),
+      sessions_(context_, connections_, routes_, router_, acks_, events_, offers_, backpressure_, wills_,
+                broker.indexes),
       claims_(context_, connections_, sessions_, subscriptions_, routes_, router_, acks_, results_, wills_,
               broker.quota),
       transfers_(context_, sessions_, claims_, subscriptions_, wills_, broker.journal),
@@ -174,7 +175,6 @@ void Worker::schedule_tick() {
 void Worker::tick() {
   const Instant now = context_.loop.now();
   connections_.tick(now);
-  if (context_.hub) context_.sessions.share_max = transfers_.queue_bytes_max();
   sessions_.tick(now);
   sessions_.backlogs().tick();
   events_.check(now);

@@ -2,8 +2,6 @@
 
 #include <algorithm>
 
-#include "base/release_features.h"
-
 namespace ph::cluster {
 namespace {
 
@@ -25,8 +23,7 @@ Result<> Backlogs::load() {
 }
 
 bool Backlogs::available() const {
-  return level_has(context_.shared.data_level, ReleaseFeature::session_backlogs) &&
-         context_.links.all_have(peer::kFeatureBacklogs);
+  return context_.links.all_have(peer::kFeatureBacklogs);
 }
 
 Backlog& Backlogs::add(const MovedQueue& queue, uint32_t node) {

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 
-#include "base/release_features.h"
 #include "base/stored_records.h"
 
 namespace ph::cluster {
@@ -72,10 +71,6 @@ void Context::end_turn() {
     submitted_changes_ = durable.changes();
   }
   durable.flush(std::exchange(awaited_, 0));
-}
-
-bool Context::keeps_messages() const {
-  return level_has(shared.data_level, ReleaseFeature::kept_messages);
 }
 
 Result<> Context::load() {

@@ -123,7 +123,6 @@ struct Context {
   /// Returns the earliest clock_ms() of this shard at which that of `node` can have been `ms`.
   uint64_t earliest_ms(uint32_t node, uint64_t ms) const;
 
-  bool keeps_messages() const;
   /// Returns the row of a durable subscription with QoS 1 or 2; nullopt: the session has none with this filter.
   std::optional<peer::SubscriptionRow> durable_subscription(const SessionRow& session, ByteView filter);
 

@@ -65,7 +65,7 @@ void RouteLeases::pump() {
   // An unknown subscription may have moved from the peer that answered last to one that had answered before. So after
   // a gap, only a second round of leases counts.
   const bool renewed = all_until_ >= all_since_ + kTime;
-  durable_until_ = !context_.keeps_messages() ? Instant::max() : renewed ? all_until_ : Instant{};
+  durable_until_ = renewed ? all_until_ : Instant{};
   // A node whose shard has failed over grants no lease, but its memory sessions can still subscribe.
   Instant until = durable_until_;
   for (const Peer& peer : context_.peers)

@@ -62,7 +62,7 @@ void SessionMoves::on(uint32_t, const broker::SubscriptionReported& m) {
   const SessionRow& session = *context_.table.find_session(kSelf, m.uid);
   if (!m.options) return rows_.write({session_row_key(m.uid, m.filter), {}, session.durable, true});
   peer::SubscriptionRow value{*m.options};
-  if (session.durable && value.qos > 0 && context_.keeps_messages()) set_times(session, m.filter, value);
+  if (session.durable && value.qos > 0) set_times(session, m.filter, value);
   rows_.write_subscription(session, m.filter, value);
 }
 
@@ -379,7 +379,7 @@ void SessionMoves::on(uint32_t, broker::SessionExported& m) {
 
   for (peer::MovedSubscription& moved : m.session->subscriptions) {
     const auto value = context_.durable_subscription(*context_.table.find_session(kSelf, m.uid), moved.filter);
-    if (!value || !context_.keeps_messages()) continue;
+    if (!value) continue;
     moved.since_ms = value->since_ms;
     moved.first_ms = value->identity();
   }

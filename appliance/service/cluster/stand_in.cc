@@ -62,7 +62,6 @@ Result<std::unique_ptr<StandIn>> StandIn::open(StandInSetup setup, const Context
                                                   std::vector{broker::WorkerPlace{&loop, place.network}}, nullptr,
                                                   &loop, out->journal_.get(), true);
   out->broker_->cluster_state().stand_in = true;
-  out->broker_->cluster_state().data_level = own.shared.data_level.load();
   const ShardOptions options{.name = setup.shard,
                              .node_id = setup.node_id,
                              .replicated = true,

@@ -15,8 +15,8 @@ constexpr Duration kMemberDiskInterval = 1s;
 }  // namespace
 
 MemberDisks::MemberDisks(port::Loop& loop, port::KeyedStore& store, commit::Committer& committer,
-                         const port::Peers* peers, std::function<bool()> may_store)
-    : loop_(loop), committer_(committer), peers_(peers), may_store_(std::move(may_store)), timer_(loop.make_timer()) {
+                         const port::Peers* peers)
+    : loop_(loop), committer_(committer), peers_(peers), timer_(loop.make_timer()) {
   if (!peers_) return;
   const Result<> scanned = store.scan(kMemberDiskPrefix, [this](ByteView key, ByteView value) {
     if (auto record = value.starts_with(kMemberDiskVersion) ? peer::unpack<Record>(value.substr(1)) : std::nullopt)
@@ -35,7 +35,7 @@ void MemberDisks::watch() {
 }
 
 void MemberDisks::compare() {
-  if (!peers_ || !may_store_()) return;
+  if (!peers_) return;
   port::WriteBatch changes;
   for (const port::Peers::Node& member : peers_->nodes()) {
     if (member.id.is_zero()) continue;

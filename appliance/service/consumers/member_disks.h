@@ -21,9 +21,8 @@ class MemberDisks {
  public:
   static constexpr size_t kMembersMax = 1024;  // then those that have left are forgotten
 
-  /// `peers` is null if the node is in no cluster. `may_store`: the data level permits the records.
-  MemberDisks(port::Loop& loop, port::KeyedStore& store, commit::Committer& committer, const port::Peers* peers,
-              std::function<bool()> may_store);
+  /// `peers` is null if the node is in no cluster.
+  MemberDisks(port::Loop& loop, port::KeyedStore& store, commit::Committer& committer, const port::Peers* peers);
 
   /// Returns the latest loss of each member that has had one.
   std::vector<LostDisk> lost();
@@ -40,7 +39,6 @@ class MemberDisks {
   port::Loop& loop_;
   commit::Committer& committer_;
   const port::Peers* const peers_;
-  const std::function<bool()> may_store_;
   std::map<std::string, Record> records_;
   const std::unique_ptr<port::Timer> timer_;
 };

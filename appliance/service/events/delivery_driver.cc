@@ -9,7 +9,6 @@
 #include "base/backoff.h"
 #include "base/guarded.h"
 #include "base/log.h"
-#include "base/release_features.h"
 #include "base/server_text.h"
 #include "base/stored_records.h"
 
@@ -253,11 +252,9 @@ std::vector<bool> DeliveryDriver::rooms() {
 void DeliveryDriver::begin(size_t source, post::Batch& batch) {
   DeliveryQueue& queue = *queues_[source];
   batch.source = source;
-  // A restart must form the same request. An older data level can store only one time for that, that of the batch.
-  if (const bool same = protocol_->traits.sends_ids;
-      !batch.restored && (!same || level_has(options_.data_level(), ReleaseFeature::batch_times))) {
+  if (!batch.restored) {
     batch.at = {};
-    if (same) post::record_times(batch);
+    if (protocol_->traits.sends_ids) post::record_times(batch);  // a restart must form the same request
   }
   protocol_->begin(batch);
   uint64_t events = 0;

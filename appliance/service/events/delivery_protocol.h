@@ -8,7 +8,6 @@
 #include <string>
 #include <vector>
 
-#include "base/data_level.h"
 #include "base/limits.h"
 #include "core/delivery/lane.h"
 #include "port/event_source.h"
@@ -27,7 +26,6 @@ struct DeliveryOptions {
   Duration request_timeout = limits::kRequestTimeout;
   /// Returns the present limit in bytes a second.
   std::function<std::optional<uint64_t>(WallTime)> rate = [](WallTime) { return std::nullopt; };
-  std::function<DataLevel()> data_level = [] { return kCurrentLevel; };
 };
 
 /// The servers of an upstream, as a DeliveryQueue sees them.

@@ -13,7 +13,6 @@
 #include <string_view>
 #include <vector>
 
-#include "base/data_level.h"
 #include "base/metric_values.h"
 #include "core/settings/settings.h"
 #include "port/dead_letters.h"
@@ -64,7 +63,6 @@ struct InputContext {
   commit::Committer& committer;
   chunk::FilesSink* files = nullptr;  // null: no directory for received files
   EntryFilters& filters;
-  std::function<DataLevel()> data_level;
   port::DiskQueue& disk;
   port::DeadLetters& dead_letters;
 };

@@ -3,7 +3,6 @@
 #include <algorithm>
 
 #include "base/limits.h"
-#include "base/release_features.h"
 #include "base/stored_records.h"
 #include "codec/event/otlp_hints.h"
 #include "service/events/append_lines.h"
@@ -21,7 +20,6 @@ LineWriter::LineWriter(const InputContext& context, TakeShare take_share)
       files_(context.files),
       filters_(context.filters),
       category_filters_(std::make_shared<CategoryFilters>(context)),
-      data_level_(context.data_level),
       settings_(context.settings),
       disk_(context.disk),
       dead_letters_(context.dead_letters),
@@ -61,8 +59,7 @@ event::Block LineWriter::make_block(const Lines& lines, size_t route) {
   block.node_name = filters_.node_name(route);
   block.payload = lines.text;
   if (lines.table) event::mark_otlp_records(block, *lines.table);
-  if (lines.table && lines.table->has_details() && level_has(data_level_(), ReleaseFeature::line_tables))
-    block.table = lines.table;
+  if (lines.table && lines.table->has_details()) block.table = lines.table;
   return block;
 }
 
@@ -116,7 +113,7 @@ void LineWriter::add_letters(const Refused& refused, std::vector<port::DeadLette
                    .accepted_at = loop_.wall_now(),
                    .node_name = filters_.node_name(index),
                    .payload = lines.text,
-                   .table = level_has(data_level_(), ReleaseFeature::line_tables) ? lines.table : nullptr};
+                   .table = lines.table};
   if (lines.table) event::mark_otlp_records(all, *lines.table);
   for (size_t first = 0, last = 0; first < lines.text.size(); first = last) {
     last = first + record_bytes(lines.text.view().substr(first));

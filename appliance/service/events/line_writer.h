@@ -75,7 +75,6 @@ class LineWriter {
   chunk::FilesSink* const files_;
   EntryFilters& filters_;
   const std::shared_ptr<CategoryFilters> category_filters_;
-  const std::function<DataLevel()> data_level_;
   const settings::Settings& settings_;
   port::DiskQueue& disk_;
   port::DeadLetters& dead_letters_;

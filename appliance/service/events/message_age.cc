@@ -5,7 +5,7 @@
 namespace ph::relay {
 
 event::PublishTime publish_time(const ElapsedClock* clock, Instant now, Age age) {
-  if (!clock || !clock->enabled()) return {};
+  if (!clock) return {};
   const ElapsedClock::Reading reading = clock->at(now - age.time);
   return {reading.clock, reading.ms, age.exact};
 }

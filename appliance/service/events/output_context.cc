@@ -36,7 +36,6 @@ std::unique_ptr<UpstreamOutput> drive(const OutputContext& context, std::unique_
   }
   if (const auto limit = settings::message_max_of(from); limit && !protocol->traits.splits_events)
     options.event_bytes_max = limit->value;
-  options.data_level = context.data_level;
   if (protocol->traits.stores_requests) fit_to_spools(context.settings.routes, options);
   if (from.rate.bounded()) options.rate = [rate = from.rate](WallTime now) { return rate.at(local_minute(now)); };
   return std::make_unique<DeliveryDriver>(std::move(options), std::move(protocol), context.store, context.committer,

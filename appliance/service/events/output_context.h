@@ -7,7 +7,6 @@
 #include <optional>
 #include <vector>
 
-#include "base/data_level.h"
 #include "base/elapsed_clock.h"
 #include "core/envelope/envelope.h"
 #include "core/settings/settings.h"
@@ -48,7 +47,6 @@ struct OutputContext {
     std::function<bool()> room;  // on the disk
   } received{};
   port::Kafka* kafka = nullptr;  // null: the machine has no client
-  std::function<DataLevel()> data_level = [] { return kCurrentLevel; };
   const ElapsedClock* clock = nullptr;
   RenewedIds* renewed_ids = nullptr;
 

@@ -161,7 +161,7 @@ std::vector<link::Range> SeenEvents::missing(Pages::value_type& whole, event::Bl
 /// A page has room for few ranges of the size of a part, and one that touches another does not make it longer.
 bool SeenEvents::belongs_in_parts(const Page& whole, event::BlockKind kind, link::Range range) const {
   return whole.ranges.size() >= kPageRanges && range.last - range.first < part_size(kind) &&
-         !whole.ranges.intersects(range.first - 1, range.last + 1) && parts_permitted_();
+         !whole.ranges.intersects(range.first - 1, range.last + 1);
 }
 
 SeenEvents::Pages::iterator SeenEvents::page(const std::string& name) {

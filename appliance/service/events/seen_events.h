@@ -29,7 +29,7 @@
 // is an error at load(): this node was downgraded. Of an event that covers more than two pages, the first two count.
 //
 // Each commit writes its pages whole. A node that gets every second line of a stream would write longer and longer
-// pages, so from data level 0.3.0 on, a page with kPageRanges puts further small ranges into parts: entries of their
+// pages, so a page with kPageRanges puts further small ranges into parts: entries of their
 // own for 2^15 bytes or 256 messages.
 #pragma once
 
@@ -87,8 +87,6 @@ class SeenEvents {
   void set_routes(const std::vector<std::string>& names);
   /// Returns the routes that were removed or renamed, and whose marks may still exist; the latest eight, newest first.
   std::vector<std::string> former_routes() const;
-  /// `permitted` returns false while the data level has no parts.
-  void use_parts_if(std::function<bool()> permitted) { parts_permitted_ = std::move(permitted); }
 
   /// Returns the parts of the positions that are new in the scope, ascending. If the store cannot be read, all are new:
   /// a duplicate is better than a loss.
@@ -150,7 +148,6 @@ class SeenEvents {
   port::KeyedStore& store_;
   commit::Committer& committer_;
   const size_t pages_max_;
-  std::function<bool()> parts_permitted_ = [] { return true; };
   uint64_t generation_ = 1;
   WallTime began_{};
   bool state_due_ = true;  // not in the store yet

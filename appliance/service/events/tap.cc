@@ -64,7 +64,7 @@ event::Block Tap::head_of(port::Message& message) const {
   block.retain = message.retain;
   block.expiry_seconds_plus_one = message.expiry_seconds_plus_one;
   block.properties = std::move(message.properties);
-  if (details_allowed_()) block.stamp = message.stamp;
+  block.stamp = message.stamp;
   if (block.retain || block.expiry_seconds_plus_one != 0)
     block.published = publish_time(clock_, loop_.now(), {message.age, message.age_exact});
   return block;

@@ -85,8 +85,6 @@ class Tap {
 
   /// These records of a route are durable at the end of the path.
   void far_reached(const std::string& route, link::Range records);
-  /// Lets messages keep their stamps and publish times while `allowed` returns true.
-  void use_details_if(std::function<bool()> allowed) { details_allowed_ = std::move(allowed); }
   /// Gives messages that are retained or expire a publish time. `clock` must outlive this object.
   void use_clock(const ElapsedClock& clock) { clock_ = &clock; }
   const TapCounters& counters() const { return counters_; }
@@ -130,7 +128,6 @@ class Tap {
   commit::Committer& committer_;
   SeenEvents* seen_;
   EntryFilters* filters_;
-  std::function<bool()> details_allowed_ = [] { return false; };
   const ElapsedClock* clock_ = nullptr;
   FarWaits far_;
   std::map<std::string, link::RangeSet> far_done_;  // by route: the records of far_reached()

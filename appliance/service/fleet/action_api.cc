@@ -2,7 +2,6 @@
 
 #include "base/base64.h"
 #include "base/name.h"
-#include "base/release_features.h"
 #include "codec/json/read.h"
 #include "service/admin/columns.h"
 #include "service/admin/list_page.h"
@@ -69,11 +68,6 @@ Result<> check_addressee(const ActionApi& api, const std::string& name) {
   if (!row && !enrolment) return fail(access::errors::not_found, "gateway " + name);
   if (enrolment && api.revocations.contains(enrolment->key))
     return fail(access::errors::invalid, "the key of " + name + " is revoked");
-  const std::string version = row && row->report.state ? row->report.state->version : "";
-  if (!version.empty() && !release_has(version, ReleaseFeature::remote_actions))
-    return fail(access::errors::invalid,
-                name + " has version " + version + ", and needs " +
-                    std::string(level_name(feature_row(ReleaseFeature::remote_actions).since)) + " or later");
   return {};
 }
 

@@ -6,7 +6,6 @@
 #include <functional>
 #include <vector>
 
-#include "base/data_level.h"
 #include "core/settings/fleet_settings.h"
 #include "service/admin/alarms.h"
 #include "service/fleet/action_desk.h"
@@ -30,7 +29,6 @@ class Desk {
     Revocations& revocations;
     std::function<const settings::Fleet&()> settings;
     std::function<UpdateFiles()> update_files;
-    std::function<DataLevel()> data_level = [] { return kCurrentLevel; };
     /// Encrypts the keys of a plan's secrets for a certificate. It runs as a job.
     Result<std::string> (*reseal)(const settings::Fleet& own, const Plan& plan, ByteView certificate) = nullptr;
   };

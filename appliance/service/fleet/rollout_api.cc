@@ -5,7 +5,6 @@
 #include "base/base64.h"
 #include "base/join.h"
 #include "base/mask.h"
-#include "base/release_features.h"
 #include "codec/json/read.h"
 #include "core/fleet/certificate_names.h"
 #include "service/admin/columns.h"
@@ -182,7 +181,7 @@ void list_places(const http::ExchangePtr& exchange, const RolloutApi& api) {
 
 /// Finds the mistakes of an operator. Safety does not depend on it, because each gateway verifies its own plan.
 Result<Bundle> checked_bundle(const std::string& body, const std::vector<std::string>& keys, const port::Crypto& crypto,
-                              const UpdateFiles& updates, DataLevel level) {
+                              const UpdateFiles& updates) {
   const json::value parsed = parse_json(body);
   const std::string text = parsed.is_object() ? text_field(parsed.get_object(), "plans") : "";
   PH_ASSIGN(Bundle bundle, read_bundle(security::base64_decode(text).value_or("")));
@@ -190,9 +189,6 @@ Result<Bundle> checked_bundle(const std::string& body, const std::vector<std::st
     PH_ASSIGN(const Plan plan, read_plan(group.plans.front()));
     if (!keys.empty() && !accept_plan(group.plans.front(), plan_verifier(crypto, keys), plan.name, 0))
       return fail(kBadPlan, "no key in fleet.keys of this manager has signed the plans");
-    // After a rollback, the previous release could not read such plans, and would forget the desired state.
-    if (!plan.files.empty() && !level_has(level, ReleaseFeature::plan_files))
-      return fail(kBadPlan, "plans with files need `posthouse upgrade finalize` on this manager");
     PH_TRY(verify_listed_names(group, plan_verifier(crypto, keys)));  // the manager itself acts on them
     for (const PlanUpdate& update : plan.updates)
       if (updates.size(update.digest) == 0)
@@ -207,8 +203,7 @@ template <class Use>
 void with_bundle(const http::ExchangePtr& exchange, const RolloutApi& api, Use use) {
   if (!api.settings().manager) return admin::refuse_request(exchange, kNoManager);
   const auto check = [body = exchange->body(), keys = api.settings().keys, &crypto = api.crypto,
-                      updates = api.updates(),
-                      level = api.data_level()] { return checked_bundle(body, keys, crypto, updates, level); };
+                      updates = api.updates()] { return checked_bundle(body, keys, crypto, updates); };
   api.jobs.run("operator", check, [exchange, use = std::move(use)](Result<Bundle> bundle) {
     bundle ? use(std::move(*bundle)) : admin::refuse_request(exchange, bundle.error().detail);
   });

@@ -4,7 +4,6 @@
 #include <functional>
 #include <string>
 
-#include "base/data_level.h"
 #include "core/fleet/registry.h"
 #include "core/settings/fleet_settings.h"
 #include "service/fleet/jobs.h"
@@ -31,7 +30,6 @@ struct RolloutApi {
   Jobs jobs;
   std::function<const settings::Fleet&()> settings;
   std::function<UpdateFiles()> updates;
-  std::function<DataLevel()> data_level;
 };
 void add_rollout_routes(http::Router& router, const RolloutApi& api);
 

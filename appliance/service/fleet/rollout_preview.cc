@@ -3,8 +3,8 @@
 #include <map>
 
 #include "base/counted.h"
+#include "base/data_level.h"
 #include "base/join.h"
-#include "base/release_features.h"
 #include "core/fleet/certificate_names.h"
 #include "core/fleet/summary.h"
 #include "service/admin/columns.h"

@@ -104,7 +104,7 @@ class LinesReader final : public BodyReader {
     Lines lines;
     const intake::BodyFormat format = intake::body_format(type);
     if (is_msgpack(type)) {
-      if (request.keyed) {  // release 0.2.0 has read such a body as text
+      if (request.keyed) {  // stored keys have the fingerprint of such a body as text
         PH_ASSIGN(const Slice text, intake::body_lines(request.body, intake::BodyFormat::lines, request.body.size()));
         out.fingerprint = add_to_fingerprint(0, text.view());
       }

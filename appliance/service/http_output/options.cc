@@ -3,7 +3,6 @@
 #include <algorithm>
 
 #include "base/base64.h"
-#include "base/release_features.h"
 #include "core/settings/http_upstream.h"
 #include "core/settings/server_url.h"
 #include "service/events/proxy.h"
@@ -101,10 +100,7 @@ Result<std::unique_ptr<UpstreamOutput>> open_http_output(const OutputContext& co
   RenewedIds& ids = *context.renewed_ids;
   options.body.stream_of = std::bind_front(&RenewedIds::stream_of, &ids);
   if (options.body.format == post::Format::elasticsearch) {
-    // At an older level, a start gives later times to lines that were sent before.
-    const bool keeps_times = level_has(context.data_level(), ReleaseFeature::arrival_times);
-    options.id_conflicts =
-        std::make_shared<IdConflicts>(ids, context.loop, keeps_times && is_only_path(context.settings, from));
+    options.id_conflicts = std::make_shared<IdConflicts>(ids, context.loop, is_only_path(context.settings, from));
   }
   return drive(context, std::make_unique<HttpUpstream>(std::move(options), context.loop, context.network));
 }

@@ -86,7 +86,7 @@ void CommandInbox::open() {
   if (!request.retained.empty()) request.runs = options_.retained->runs().runs;
   request.last_broker = queue_.broker();
   request.unserved_ms = static_cast<uint64_t>((loop_.now() - served_until_) / 1ms);
-  request.reports_outcomes = queue_.marks();
+  request.reports_outcomes = true;
   queue_.outcomes().rewind();
   for (const settings::UpstreamSubscription& s : options_.subscriptions)
     request.filters.push_back({s.filter, static_cast<uint8_t>(s.qos)});

@@ -31,8 +31,7 @@ struct StoredCommand {
 };
 
 StoredCommand stored_command(uint64_t position, const link::Command& command, const CommandQueue::Parts& parts) {
-  const bool timed = parts.clock && parts.clock->enabled();
-  const ElapsedClock::Reading now = timed ? parts.clock->at(parts.loop.now()) : ElapsedClock::Reading{};
+  const ElapsedClock::Reading now = parts.clock ? parts.clock->at(parts.loop.now()) : ElapsedClock::Reading{};
   return {position,
           static_cast<uint64_t>(to_unix_ms(parts.loop.wall_now())),
           command,
@@ -146,7 +145,7 @@ void CommandQueue::set_filters(std::vector<uint64_t> filters) {
 
 /// A broker of release 0.3.0, or one behind such a relay, does not identify itself, so the last one is forgotten.
 void CommandQueue::set_broker(const link::ChannelState& state) {
-  const bool named = record_.gateway != 0 || !marks();
+  const bool named = record_.gateway != 0;
   if (named && state.broker == record_.broker && state.broker_name == record_.broker_name) return;
   record_.broker = state.broker;
   record_.broker_name = state.broker_name;
@@ -171,10 +170,8 @@ void CommandQueue::add(link::Command command, bool valid) {
 }
 
 void CommandQueue::write(port::WriteBatch entries) {
-  if (marks()) record_.gateway = fnv1a(parts_.node_name);
-  entries.put(key_, peer::pack(marks() ? record_
-                                       : Record{record_.version, record_.stream, record_.last_position, record_.filters,
-                                                record_.ids}));
+  record_.gateway = fnv1a(parts_.node_name);
+  entries.put(key_, peer::pack(record_));
   ++writes_;
   parts_.committer.request_alone(std::move(entries), guarded(alive_, [this, position = record_.last_position] {
                                    --writes_;
@@ -224,7 +221,6 @@ void CommandQueue::drop(const Entry& entry) {
 }
 
 std::string CommandQueue::mark_of(const link::Command& command) const {
-  if (!marks()) return {};
   return peer::pack(link::CommandMark{fnv1a(parts_.node_name), fnv1a(upstream_), command.id,
                                       parts_.loop.random().next(), command.outcome_topic});
 }

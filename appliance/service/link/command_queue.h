@@ -48,8 +48,7 @@ class CommandQueue {
     DropLedger* drops = nullptr;
     const ElapsedClock* clock = nullptr;  // null: the wall clock measures a downtime
     std::string node_name{};
-    std::function<bool()> marks = [] { return false; };  // the data level has ReleaseFeature::command_outcomes
-    const port::RetainedState* retained = nullptr;       // null: no comparison offers commands
+    const port::RetainedState* retained = nullptr;  // null: no comparison offers commands
   };
   /// `finished` runs for each command in order, when it is published or dropped.
   CommandQueue(const std::string& upstream, const Parts& parts, std::function<void()> finished);
@@ -67,8 +66,6 @@ class CommandQueue {
   const std::vector<uint64_t>& broker() const { return record_.broker; }
   const std::string& broker_name() const { return record_.broker_name; }
   void set_broker(const link::ChannelState& state);
-  /// Returns true if commands get a link::CommandMark, without which they have no outcomes at this node.
-  bool marks() const { return parts_.marks(); }
   link::OutcomeQueue& outcomes() const { return *outcomes_; }
 
   /// Returns the memory of the commands that are not finished; 0 only without any.

@@ -6,7 +6,6 @@
 
 #include "base/hash.h"
 #include "base/log.h"
-#include "base/release_features.h"
 #include "codec/event/line_table.h"
 #include "codec/event/passed_over.h"
 #include "codec/event/retained_state.h"
@@ -189,16 +188,8 @@ std::string_view EventPlacer::parking_reason(const NodeId& sender, const std::se
   return denied && list->contains(std::string(link::kOtherTopics)) ? link::kParksOtherTopics : std::string_view();
 }
 
-/// Returns false if the event gets no hop list. Within the first site that needs the data level: a release before 0.3.0
-/// that found its own site in the spool would not send the event to another node of this site.
-bool EventPlacer::keeps_hops(const event::Block& block, const PlacedEvents& placed) const {
-  return placed.peer_site != options_.site || !block.hops.empty() ||
-         level_has(options_.data_level, ReleaseFeature::hops_within_site);
-}
-
 /// Adds the sender to the hop list.
 Result<> EventPlacer::add_hop(event::Block& block, const PlacedEvents& placed) const {
-  if (!keeps_hops(block, placed)) return {};
   if (placed.peer_site != options_.site || block.hops.empty()) event::add_site(block, placed.peer_site);
   return event::add_node(block, placed.peer);
 }
@@ -254,9 +245,7 @@ void EventPlacer::place(const event::Block& block, link::Range at, PlacedEvents&
 
 /// Replaces the name that the sender has written into the block by the certified one, for outputs and later nodes.
 void EventPlacer::place_certified(event::Block block, link::Range at, PlacedEvents& placed) {
-  if (!block.node_name.empty() || options_.stores_origin ||
-      level_has(options_.data_level, ReleaseFeature::origin_details))
-    block.node_name = std::string(options_.peers->certified_name(placed.key.sender, block));
+  block.node_name = std::string(options_.peers->certified_name(placed.key.sender, block));
   if (placed.adopting) return adopt(block, at, placed);
   place_unseen(block, at, placed);
 }
@@ -281,8 +270,8 @@ void EventPlacer::place_state(const event::Block& block, link::Range at, PlacedE
 void EventPlacer::adopt(const event::Block& block, link::Range at, PlacedEvents& placed) {
   event::Block own = block;
   // Without the mark of its origin, the event would pass for one of its sender, and get that node's `send_commands`.
-  if (own.hops.empty() && keeps_hops(own, placed)) event::add_site(own, placed.peer_site);
-  if (!own.hops.empty()) event::keep_origin(own);
+  if (own.hops.empty()) event::add_site(own, placed.peer_site);
+  event::keep_origin(own);
   // The same event gets the same id again, so that a copy from this sender is recognized.
   own.id.origin = placed.key.sender;
   own.id.stream.value = mix_bits(fnv1a(block.id.origin.bytes()) + block.id.stream.value) | 1;
@@ -405,11 +394,6 @@ std::string EventPlacer::peer_of(const NodeId& sender) const {
 bool EventPlacer::store(const event::Block& block, link::Range at, PlacedEvents& placed, bool whole) {
   size_t route = options_.route_of(block.category);
   const IntakeRoute& to = options_.routes[route];
-  if (block.table &&
-      !level_has(options_.data_level, ReleaseFeature::line_tables))  // the level was lowered after the HELLO
-    return store(event::without_table(block), at, placed, whole);
-  if ((block.stamp || block.published.clock != 0) && !level_has(options_.data_level, ReleaseFeature::message_details))
-    return store(event::without_details(block), at, placed, whole);
   placed.sync_first = placed.sync_first || !to.shares_syncs || block.qos == 2;
   if (options_.shares && (!to.log || to.files) &&
       !options_.shares->take(peer_of(placed.key.sender), block.category, to.log != nullptr, placed.entries)) {

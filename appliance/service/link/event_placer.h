@@ -8,7 +8,6 @@
 #include <string>
 #include <vector>
 
-#include "base/data_level.h"
 #include "base/limits.h"
 #include "codec/event/block.h"
 #include "codec/event/passed_nodes.h"
@@ -46,9 +45,7 @@ struct IntakeOptions {
   const Peers* peers = nullptr;  // null: links without TLS; their peers may send and relay all events
   size_t far_ranges_max = link::ReceiverStreams::kFarRangesMax;  // per peer; at the maximum its streams are held
   std::string name{};                                            // of this node
-  DataLevel data_level = kCurrentLevel;
   port::TallySink* tallies = nullptr;
-  bool stores_origin = false;  // the settings need the names of origins, whatever the data level
   std::vector<FormerRoute> former_routes{};
 };
 
@@ -134,7 +131,6 @@ class EventPlacer {
   Copies find_copies(const IntakeRoute& route, const std::string& scope, const event::Block& block,
                      PlacedEvents& placed);
   void follow(const event::Block& block, link::Range at, const Copies& copies, PlacedEvents& placed);
-  bool keeps_hops(const event::Block& block, const PlacedEvents& placed) const;
   Result<> add_hop(event::Block& block, const PlacedEvents& placed) const;
   bool store(const event::Block& block, link::Range at, PlacedEvents& placed, bool whole);
   void count_duplicates(const event::Block& block, uint64_t events, PlacedEvents& placed) const;

@@ -53,7 +53,6 @@ class Intake : public commit::Participant {
   /// Errors: of the store, link.newer_format.
   Result<> load();
 
-  void set_data_level(DataLevel level) { options_.data_level = level; }
   std::string peer_of(const NodeId& sender) const { return placer_.peer_of(sender); }
   /// Returns true while events of the stream are written, or may lack the copy of their spool.
   bool writing(const link::StreamKey& key) const { return streams_->writing(key) || !committer_.copies().open(); }

@@ -7,8 +7,6 @@
 #include "base/json_text.h"
 #include "base/limits.h"
 #include "base/printable.h"
-#include "base/release_features.h"
-#include "core/settings/origin.h"
 #include "service/link/command_switch.h"
 
 namespace ph::relay {
@@ -66,9 +64,7 @@ Result<> LinkInput::open_intake(const InputContext& context, const Parts& parts)
                         .shares = shares_.get(),
                         .peers = peers_.get(),
                         .name = context.settings.node.name,
-                        .data_level = parts.data_level,
                         .tallies = parts.tallies,
-                        .stores_origin = settings::stores_origin(context.settings, parts.data_level),
                         .former_routes = parts.former_routes};
   intake_ = std::make_unique<Intake>(std::move(options), context.loop, context.store, context.committer, context.files);
   return intake_->load();
@@ -103,9 +99,6 @@ Result<> LinkInput::open_server(const InputContext& context, const Parts& parts)
                             .tallies = parts.tallies,
                             .reports = &parts.reports,
                             .gateways = &parts.gateways,
-                            .takes_origin = settings::stores_origin(context.settings, parts.data_level),
-                            .takes_tables = level_has(parts.data_level, ReleaseFeature::line_tables),
-                            .takes_details = level_has(parts.data_level, ReleaseFeature::message_details),
                             .desk = parts.desk,
                             .commands = parts.commands,
                             .clock = parts.clock};

@@ -8,7 +8,6 @@
 #include <string>
 #include <vector>
 
-#include "base/data_level.h"
 #include "base/elapsed_clock.h"
 #include "port/files.h"
 #include "service/events/input.h"
@@ -34,7 +33,6 @@ class LinkInput final : public Input {
     uint64_t incarnation = 0;               // a random number that differs in each run of the event plane
     uint64_t segment_bytes = 0;             // maximum size of a file of a log
     RequestDesk* desk = nullptr;
-    DataLevel data_level = kCurrentLevel;
     port::TallySink* tallies = nullptr;
     CommandSwitch* commands = nullptr;
     const ElapsedClock* clock = nullptr;

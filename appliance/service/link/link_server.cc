@@ -75,10 +75,8 @@ class LinkServer::Session : public port::ConnectionHandler,
                      .features = link::features::zstd | link::features::need | link::features::ask |
                                  link::features::marks | link::features::checkpoint | link::features::owed |
                                  link::features::delta | link::features::heartbeat | link::features::park |
-                                 (server_.staging_ ? link::features::strict : 0) |
-                                 (server_.options_.takes_origin ? link::features::origin : 0) |
-                                 (server_.options_.takes_tables ? link::features::line_table : 0) |
-                                 (server_.options_.takes_details ? link::features::details : 0) |
+                                 (server_.staging_ ? link::features::strict : 0) | link::features::origin |
+                                 link::features::line_table | link::features::details |
                                  (server_.options_.reports ? link::features::report : 0) |
                                  (server_.options_.commands ? link::features::commands : 0) |
                                  (server_.options_.tallies ? link::features::tally : 0) |
@@ -357,7 +355,7 @@ class LinkServer::Session : public port::ConnectionHandler,
     } else if (auto* report = std::get_if<link::Report>(&frame)) {
       if (!reports_.take(hello_, std::move(*report), last_input_)) ++server_.stats_.reports_refused;
     } else if (auto* announcement = std::get_if<link::Ask>(&frame)) {
-      if (!server_.options_.takes_details || !reports_.take(hello_, *announcement)) ++server_.stats_.reports_refused;
+      if (!reports_.take(hello_, *announcement)) ++server_.stats_.reports_refused;
     } else if (auto* tally = std::get_if<link::Tally>(&frame)) {
       if (!reports_.take(hello_, *tally)) ++server_.stats_.tallies_refused;
     } else if (auto* channel = std::get_if<link::Channel>(&frame)) {
@@ -603,16 +601,6 @@ Result<> LinkServer::start() {
 void LinkServer::stop() {
   listener_.reset();
   for (auto& [number, session] : sessions_) session->end("the node is stopping");
-}
-
-void LinkServer::set_formats(bool takes_origin, bool takes_tables, bool takes_details) {
-  if (options_.takes_origin == takes_origin && options_.takes_tables == takes_tables &&
-      options_.takes_details == takes_details)
-    return;
-  options_.takes_origin = takes_origin;
-  options_.takes_tables = takes_tables;
-  options_.takes_details = takes_details;
-  for (auto& [number, session] : sessions_) session->end("the data level has changed");
 }
 
 void LinkServer::compare(const std::string& body, const std::function<bool(ByteView mark)>& selects) {

@@ -50,9 +50,6 @@ struct LinkServerOptions {
   port::TallySink* tallies = nullptr;         // null: senders send none
   link::Reports* reports = nullptr;           // null: senders send none
   fleet::Registry* gateways = nullptr;        // null: senders are not listed
-  bool takes_origin = false;                  // false: senders remove the origin details of blocks
-  bool takes_tables = false;                  // false: senders remove their line tables
-  bool takes_details = false;                 // false: senders remove the stamps and publish times of messages
   RequestDesk* desk = nullptr;                // null: requests are refused
   CommandSwitch* commands = nullptr;          // null: senders open no channels
   const ElapsedClock* clock = nullptr;        // null: publish times are not converted
@@ -118,8 +115,6 @@ class LinkServer {
   void stop();
   /// The filters may have changed: sends the changes soon to the peers that requested them.
   void interest_changed();
-  /// If the value changes, all peers connect again, because they read the formats of a receiver only in its HELLO.
-  void set_formats(bool takes_origin, bool takes_tables, bool takes_details);
   /// Sends a COMPARE frame on one connection of each sender whose mark `selects` accepts.
   void compare(const std::string& body, const std::function<bool(ByteView mark)>& selects);
   port::Endpoint local() const;

@@ -41,7 +41,7 @@ std::optional<Age> SenderClock::age_on_arrival(const event::Block& block) const 
 }
 
 void SenderClock::convert(link::Events& events) const {
-  if (!own_ || !own_->enabled()) return;
+  if (!own_) return;
   bool any = false;
   const auto look = [&](uint64_t, uint64_t, const Slice& bytes) { any = any || concerns(bytes.view()); };
   if (!link::for_each_block(events.packed, events.first, events.last, look) || !any) return;

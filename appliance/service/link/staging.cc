@@ -8,7 +8,6 @@
 #include "codec/event/block.h"
 #include "core/link/packed.h"
 #include "service/events/packed.h"
-#include "store/spool/stored_backlog.h"
 
 namespace ph::relay {
 namespace {
@@ -58,22 +57,6 @@ bool decode_record(const Slice& record, std::string& peer_site, link::Events& e)
 }
 
 }  // namespace
-
-Result<bool> any_staged_block(port::Files& files, port::KeyedStore& store, const std::string& data_dir,
-                              bool (*has)(ByteView encoded)) {
-  std::set<uint64_t> sequences;
-  PH_TRY(store.scan(kStagedPrefix, [&](ByteView, ByteView value) {
-    if (Reader in(value); in.fixed<char>() == kStagedVersion) sequences.insert(in.varint());
-    return true;
-  }));
-  if (sequences.empty()) return false;
-  return spool::any_record({files, &store, kStagingLog, data_dir + kStagingDirectory}, *sequences.begin(),
-                           *sequences.rbegin() + 1, [has](const Slice& record) {
-                             std::string site;
-                             link::Events e;
-                             return decode_record(record, site, e) && link::any_block(e.packed, has);
-                           });
-}
 
 Staging::Staging(std::unique_ptr<spool::SegmentLog> log, uint64_t bytes_max, Intake& intake, port::Loop& loop,
                  port::KeyedStore& store, commit::Committer& committer, Duration stream_ttl)

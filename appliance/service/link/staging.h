@@ -159,8 +159,4 @@ class Staging {
 inline constexpr const char* kStagingLog = "@staged";
 inline constexpr const char* kStagingDirectory = "/staged";
 
-/// Returns true if `has` may be true for a block of an undecided batch. Reads only the disk; any thread.
-Result<bool> any_staged_block(port::Files& files, port::KeyedStore& store, const std::string& data_dir,
-                              bool (*has)(ByteView encoded));
-
 }  // namespace ph::relay

@@ -125,17 +125,6 @@ struct StagingTest : testing::Test {
   }
 };
 
-TEST_F(StagingTest, origin_details_are_found_on_disk_until_their_batch_is_decided) {
-  stage(1, 0, "a\n");
-  EXPECT_FALSE(any_staged_block(files, store, "/far", event::has_origin_details).value());
-  EXPECT_TRUE(
-      staging->stage(kKey, "ams", of({.node_name = "gw", .payload = Slice(std::string("b\n"))}, 2, 2, 4), 100, client));
-  settle();
-  EXPECT_TRUE(any_staged_block(files, store, "/far", event::has_origin_details).value());
-  decide({1, 2}, {});
-  EXPECT_FALSE(any_staged_block(files, store, "/far", event::has_origin_details).value());
-}
-
 TEST_F(StagingTest, nothing_is_in_a_file_before_it_is_decided_also_after_a_restart) {
   stage(5, 0, "one\n");
   stage(6, 4, "two\n");

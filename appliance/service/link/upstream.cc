@@ -238,7 +238,7 @@ class Upstream::Link : public port::ConnectionHandler {
   void send_clock_if_due() {
     const ElapsedClock* const clock = up_.options_.clock;
     if (up_.loop_.now() < clock_due_ || !connection_ || !hello_received_) return;
-    if (!clock || !clock->enabled() || !(features_ & link::features::details)) return;
+    if (!clock || !(features_ & link::features::details)) return;
     clock_due_ = up_.loop_.now() + kClockInterval;
     connection_->send_copy(link::encode_clock(clock->at(up_.loop_.exact_now())));
   }

@@ -1,7 +1,7 @@
 #include "service/replica/context.h"
 
+#include "base/data_level.h"
 #include "base/log.h"
-#include "base/release_features.h"
 #include "base/stored_records.h"
 
 namespace ph::replica {
@@ -60,11 +60,9 @@ void Context::submit(const Listed& row, table::Transaction transaction) {
   });
 }
 
-/// Older releases than the lowest level have no levels, and read all that it writes.
 bool Context::is_too_old(const std::string& node) const {
   const port::Peers::Node* const other = peers->find(node);
-  return other && !other->version.empty() && data_level() != kUnmarkedLevel &&
-         is_older(other->version, level_name(data_level()));
+  return other && !other->version.empty() && is_older(other->version, level_name(data_level()));
 }
 
 size_t Context::replicas_wanted() const {

@@ -21,11 +21,6 @@ constexpr Duration kFinalizeTimeout = 20s;
 constexpr Duration kWatchInterval = 1s;
 
 MemberState state_of(const std::string& node, const Result<std::string>& answer) {
-  // A node with data levels serves them before its loop runs, so this is a release without them.
-  if (!answer && answer.error().code == port::peer_errors::no_service) {
-    const std::string level(level_name(kUnmarkedLevel));
-    return {node, level, level, "it runs an older release; update it"};
-  }
   auto state = answer ? peer::unpack<MemberState>(*answer) : std::nullopt;
   if (!state) return {.node = node, .obstacle = "it does not answer; start it, or remove it from the cluster"};
   if (state->program_level != level_name(kCurrentLevel))
@@ -48,7 +43,7 @@ LevelCoordinator::~LevelCoordinator() {
 
 Result<> LevelCoordinator::start() {
   PH_ASSIGN(const auto fixed, parts_.store.get(kFixedKey));
-  provisional_ = !fixed && level_ != kUnmarkedLevel;
+  provisional_ = !fixed && level_ == kCurrentLevel;
   if (!parts_.peers) return {};
   parts_.peers->serve(kService, [this](const std::string&, ByteView request, port::Peers::Respond respond) {
     serve(std::string(request), std::move(respond));
@@ -161,7 +156,9 @@ void LevelCoordinator::watch_cluster() {
 void LevelCoordinator::adopt_level(const States& members) {
   if (!provisional_ || writing_ || members.size() < 2) return;
   DataLevel lowest = level_;
-  for (const MemberState& member : members) lowest = std::min(lowest, parse_data_level(member.level).value_or(level_));
+  // A member of the previous release may still have a lower level than this program can write.
+  for (const MemberState& member : members)
+    if (!member.level.empty() && is_older(member.level, level_name(kCurrentLevel))) lowest = kPreviousLevel;
   const bool all_seen = std::ranges::none_of(members, [](const MemberState& member) { return member.level.empty(); });
   if (lowest == level_ && !all_seen) return;
   fix_level(lowest, [this](const Result<>& outcome) {

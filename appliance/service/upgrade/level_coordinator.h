@@ -56,8 +56,8 @@ struct MemberState {
   std::string level;          // empty: the node does not answer
   std::string program_level;  // the highest one that its program has
   std::string obstacle;       // to finalizing; empty: none
-  Preview preview = {};       // empty from release 0.3.0
-  PH_FIELDS(node, level, program_level, obstacle, peer::kMayEnd, preview)
+  Preview preview = {};
+  PH_FIELDS(node, level, program_level, obstacle, preview)
 };
 
 class LevelCoordinator {

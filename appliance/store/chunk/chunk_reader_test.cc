@@ -255,13 +255,6 @@ TEST_P(ChunkReaderTest, records_of_deleted_chunks_are_removed_and_their_position
   EXPECT_TRUE(read({.after = history.read(early, CommittedChunks::open(place_in(f)).value()).value()}).gap);
 }
 
-TEST_P(ChunkReaderTest, positions_have_no_mark_at_the_data_level_of_0_2_0) {
-  f.options.data_level = [] { return DataLevel::v0_2_0; };
-  f.restart();
-  write_closed("a\n");
-  EXPECT_EQ(History(f.store, {}, "c").write(read().end).value(), PositionText({}, "c").write(read().end));
-}
-
 TEST_P(ChunkReaderTest, a_position_behind_its_chunk_is_valid_only_if_its_lines_were_unsynced) {
   write_closed("a\n");
   const History history(f.store, {}, "c");
@@ -328,13 +321,6 @@ TEST_P(ChunkReaderTest, each_commit_of_a_busy_chunk_has_its_own_mark_and_its_pos
               return true;
             })
       .value();
-}
-
-TEST_P(ChunkReaderTest, a_chunk_has_one_mark_at_the_data_level_of_0_3_0) {
-  f.options.data_level = [] { return DataLevel::v0_3_0; };
-  f.restart();
-  for (int commit = 0; commit < 3; ++commit) ASSERT_EQ(f.write("c", "a\n"), "ok");
-  EXPECT_TRUE(ChunkRecords(f.store, "c").first_from({}).value().value().later_marks.empty());
 }
 
 TEST(ChunkRecord, survives_its_encoding_and_no_truncation) {

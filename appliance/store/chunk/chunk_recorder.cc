@@ -32,7 +32,7 @@ void ChunkRecorder::add(const ChunkCategory& c, const Commit& commit, port::Writ
     if (piece.fresh) page_.reset();
     if (piece.fresh)
       newest_ = {.name = name,
-                 .mark = commit.marks ? make_mark(piece.chunk, commit) : 0,
+                 .mark = make_mark(piece.chunk, commit),
                  .earliest = commit.wall,
                  .interval = std::chrono::ceil<std::chrono::milliseconds>(c.interval),
                  .previous = previous};
@@ -43,7 +43,7 @@ void ChunkRecorder::add(const ChunkCategory& c, const Commit& commit, port::Writ
     if (newest_.name != name) continue;  // a failed group had begun a later chunk
     newest_.earliest = std::min(newest_.earliest, commit.wall);
     newest_.latest = std::max(newest_.latest, commit.wall);
-    if (!piece.fresh && piece.stored > 0 && commit.later_marks) add_later_mark(piece.chunk, commit);
+    if (!piece.fresh && piece.stored > 0) add_later_mark(piece.chunk, commit);
     if (page_) entries.put(records.page_key(name, newest_.later_marks.front().offset), encode_record(*page_));
     entries.put(records.key(name), encode_record(newest_));
   }
@@ -53,7 +53,6 @@ void ChunkRecorder::add(const ChunkCategory& c, const Commit& commit, port::Writ
 /// chunk, a position from after the snapshot would skip them. So each commit has its own. The record is written with
 /// each commit and must stay small, so it leaves its marks to a page when it is full.
 void ChunkRecorder::add_later_mark(const ChunkMark& chunk, const Commit& commit) {
-  if (newest_.mark == 0) return;
   std::vector<ChunkRecord::LaterMark>& marks = newest_.later_marks;
   while (!marks.empty() && marks.back().offset >= chunk.size) marks.pop_back();  // of a failed group
   if (!marks.empty()) page_.reset();  // it was in the same group as the first of these

@@ -19,8 +19,6 @@ class ChunkRecorder {
     port::KeyedStore& store;
     Instant now;
     WallTime wall;
-    bool marks = true;        // false: the data level has only positions that 0.2.0 accepts
-    bool later_marks = true;  // false: it has one mark for each chunk
   };
 
   /// Adds the records for the pieces of `c`.

@@ -46,7 +46,7 @@ Result<> each_recent_name(port::Files& files, const ChunkCategory& c, const std:
 void ChunkWriter::note_frames(ChunkCategory& c) const {
   for (const ChunkPiece& piece : c.pieces) {
     // A chunk that this group both begins and fills has one frame.
-    if (repacking_ && piece.fresh && &piece == &c.pieces.back() && piece.chunk.compression != Compression::none)
+    if (piece.fresh && &piece == &c.pieces.back() && piece.chunk.compression != Compression::none)
       c.repacks.push_back({piece.chunk});
     if (c.repacks.empty() || c.repacks.back().chunk.name != piece.chunk.name) continue;
     Repack& progress = c.repacks.back();
@@ -64,7 +64,7 @@ void ChunkWriter::repack(const std::vector<ChunkWork>& group, Instant now) {
     if (c.repacks.empty() || c.stuck || !visited.insert(&c).second) return;
     Repack& first = c.repacks.front();
     const std::string path = path_of(c, first.chunk);
-    if (!repacking_ || first.chunk.name < c.linked) repacker_.give_up(first, path);
+    if (first.chunk.name < c.linked) repacker_.give_up(first, path);
     if (auto due = c.rotation_due(); due && *due <= now) end_open(c);
     if (c.open && c.open->chunk.name == first.chunk.name) {
       if (first.section_due()) repacker_.copy(first, path);

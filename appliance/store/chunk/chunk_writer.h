@@ -120,7 +120,6 @@ class ChunkWriter {
   void failed();
   /// Returns true if links must be moved or a group must be reverted: call flush() again.
   bool owes() const { return !links_owed_.empty() || !take_back_.empty() || !stuck_.empty(); }
-  void set_repacking(bool enabled) { repacking_ = enabled; }
   const ChunkCounters& counters() const { return counters_; }
 
  private:
@@ -175,7 +174,6 @@ class ChunkWriter {
   commit::DeferredSyncs* deferred_ = nullptr;
   bool needs_sync_ = false;  // the group being written has files that were not deferred
   Repacker repacker_{files_, open_, compressor_};
-  bool repacking_ = false;
   std::string buffer_;
   std::vector<ChunkCategory*> touched_;    // of the group being written
   std::vector<ChunkCategory*> take_back_;  // categories with pieces to revert

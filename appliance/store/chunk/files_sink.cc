@@ -7,7 +7,6 @@
 
 #include "base/backoff.h"
 #include "base/log.h"
-#include "base/release_features.h"
 #include "base/watchers.h"
 #include "store/chunk/categories.h"
 #include "store/chunk/chunk_writer.h"
@@ -40,7 +39,6 @@ struct Group {
   uint32_t today = 0;
   uint64_t events = 0;
   uint64_t bytes = 0;
-  DataLevel level = kUnmarkedLevel;
   std::optional<uint64_t> device;  // of the directory; nullopt: it was replaced, and nothing is written
   bool flushed = false;
   std::optional<Error> unread;  // set: the group has lines of a category with unreadable state, and fails
@@ -182,7 +180,7 @@ Result<> SinkImpl::use_directory() {
   for (const auto& [name, c] : categories_.all())
     if (c->unread) return std::unexpected(c->unread->why);
   PH_TRY(directory_.adopt());
-  directory_.store(options_.data_level());
+  directory_.store();
   if (plain_writer_.owes()) committer_.touch(*this);
   recover_some();
   sizes_.begin_round();
@@ -278,9 +276,8 @@ void SinkImpl::begin(port::WriteBatch&) {
   group.now = loop_.now();
   group.wall = loop_.wall_now();
   group.today = date_of(group.wall, options_.utc());
-  group.level = options_.data_level();
   group.device = directory_.device();
-  directory_.store(group.level);
+  directory_.store();
   group.events = std::exchange(pending_events_, 0);
   group.bytes = std::exchange(pending_bytes_, 0);
   group.categories.swap(queued_);
@@ -322,7 +319,6 @@ Result<> SinkImpl::flush() {
   if (group.unread) return std::unexpected(*group.unread);
   if (Result<> mounted = check_mounted(group); !mounted) return group.bytes > 0 ? mounted : Result<>();
   sizes_.run(group.scans);  // first: it may make room
-  chunk_writer_.set_repacking(level_has(group.level, ReleaseFeature::repacked_chunks));
   PH_TRY(chunk_writer_.flush(group.chunks, group.now, group.today, deferred_syncs()));
   return plain_writer_.flush(group.plain, deferred_syncs());
 }
@@ -331,10 +327,7 @@ void SinkImpl::add_flushed(port::WriteBatch& entries) {
   const Group& group = groups_.front();
   for (size_t i = 0; i < group.categories.size(); ++i)
     if (Category& c = *group.categories[i]; group.has_chunk_lines(i))
-      c.recorder.add(c.chunks,
-                     {files_, store_, group.now, group.wall, level_has(group.level, ReleaseFeature::history_marks),
-                      level_has(group.level, ReleaseFeature::commit_marks)},
-                     entries);
+      c.recorder.add(c.chunks, {files_, store_, group.now, group.wall}, entries);
   chunk_writer_.add_entries(entries);
   plain_writer_.add_entries(entries);
   // Chunks and rejections of this group are in the next one's totals: they are counted when it is durable.

@@ -1,7 +1,6 @@
 #include "store/chunk/known_directory.h"
 
 #include "base/coding.h"
-#include "base/release_features.h"
 #include "base/stored_records.h"
 
 namespace ph::chunk {
@@ -51,8 +50,8 @@ bool KnownDirectory::check_is_due(Instant now) {
   return true;
 }
 
-void KnownDirectory::store(DataLevel level) {
-  if (unstored_.empty() || !level_has(level, ReleaseFeature::known_directory)) return;
+void KnownDirectory::store() {
+  if (unstored_.empty()) return;
   const auto record = store_.get(kDirectoryKey);
   port::WriteBatch batch;
   batch.put(std::string(kDirectoryKey), unstored_);

@@ -13,7 +13,6 @@
 #include <string>
 #include <utility>
 
-#include "base/data_level.h"
 #include "base/result.h"
 #include "base/time.h"
 #include "port/files.h"
@@ -31,8 +30,8 @@ class KnownDirectory {
   Result<bool> replaced() const;
   /// Makes the directory that is there now the known one. Errors: file.*.
   Result<> adopt();
-  /// Stores it, as soon as the data level permits that. A failed write is repeated at the next call.
-  void store(DataLevel level);
+  /// Stores it. A failed write is repeated at the next call.
+  void store();
   /// Returns true once a second, until adopt().
   bool check_is_due(Instant now);
   /// Returns the device of the adopted directory; nullopt before adopt().

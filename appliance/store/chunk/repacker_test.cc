@@ -45,15 +45,6 @@ TEST_P(RepackerTest, a_closed_chunk_is_small_and_keeps_its_time) {
   EXPECT_EQ(f.consume("c"), lines);
 }
 
-TEST_P(RepackerTest, an_older_data_level_keeps_the_chunk_as_it_was_written) {
-  f.options.data_level = [] { return DataLevel::v0_2_0; };
-  f.restart();
-  trickle(f, 10);
-  const std::string before = f.files.content(path());
-  f.advance(6s);
-  EXPECT_EQ(f.files.content(path()), before);
-}
-
 TEST_P(RepackerTest, each_position_stays_valid_over_several_sections) {
   const std::string lines = trickle(f, 100, 6000);
   std::vector<LineBatch> before{{}};

@@ -10,8 +10,7 @@
 //     u32 u32  size of the compressed lines, and of the table
 //     u32      CRC-32C of these three
 //     6 bytes  "PHSEC", version
-// A file with another end is read as it was written. Releases before 0.3.0 would misread positions, so the format needs
-// that data level.
+// A file with another end is read as it was written.
 #pragma once
 
 #include <cstdint>

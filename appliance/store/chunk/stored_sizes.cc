@@ -209,7 +209,7 @@ Usage StoredSizes::excess() const {
 /// Returns the excess that only a higher data level has.
 Usage StoredSizes::excess_after_finalizing(const Usage& removable) const {
   const DataLevel level = options_.data_level();
-  if (level == kCurrentLevel || !options_.reserve) return {};
+  if (level_has(level, ReleaseFeature::retention_for_space) || !options_.reserve) return {};
   const auto space = files_.space(options_.dir);
   if (!space) return {};
   Usage out = excess_at_reserve(*options_.reserve, *space, removable, kCurrentLevel);

@@ -164,7 +164,7 @@ Duration Committer::shared_wait() const {
   // one, so slow flash would get twice the syncs. Hence the running sync counts here already.
   SyncBudget budget = budget_;
   if (busy_ && !next_sync_.skipped) budget.count_sync(launched_at_);
-  return defers() && !crowded ? budget.opens_at() - loop_.now() : Duration::zero();
+  return deferred_ && !crowded ? budget.opens_at() - loop_.now() : Duration::zero();
 }
 
 void Committer::add(Request request, Start start) {
@@ -174,10 +174,6 @@ void Committer::add(Request request, Start start) {
   }
   requests_.push_back(std::move(request));
   schedule();
-}
-
-bool Committer::defers() const {
-  return deferred_ && deferred_->enabled();
 }
 
 void Committer::after_next_sync(port::Task done) {
@@ -215,7 +211,7 @@ void Committer::schedule() {
     Instant start = linger_until_;
     if (start_ == Start::batched) start = std::min(launched_at_ + kBatchSpacing, budget_.opens_at());
     if (start_ == Start::with_next) start = launched_at_ + kRideMax;
-    if (start_ == Start::at_once || !defers() || loop_.now() >= start) return launch();
+    if (start_ == Start::at_once || !deferred_ || loop_.now() >= start) return launch();
     linger_->start(start - loop_.now(), [this] { launch(); });
   });
 }
@@ -239,7 +235,7 @@ void Committer::choose_sync(Group& group) {
   for (const Request& r : group.requests) {
     if (!r.needs_disk) continue;
     const bool shares = r.shares_until && launched_at_ < *r.shares_until;
-    ((r.sync == Sync::later || shares) && defers() ? may_wait : needed) = true;
+    ((r.sync == Sync::later || shares) && deferred_ ? may_wait : needed) = true;
     group.awaited = group.awaited || (r.sync == Sync::awaited && !shares);
   }
   group.synced = needed || !may_wait;

@@ -149,7 +149,6 @@ class Committer {
   /// When the next group begins. The highest value of its requests applies.
   enum class Start : uint8_t { without_request, with_next, batched, spaced, at_once };
   struct Group;
-  bool defers() const;
   Duration shared_wait() const;
   void add(Request request, Start start);
   void schedule();

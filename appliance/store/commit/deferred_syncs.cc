@@ -49,10 +49,6 @@ Result<> DeferredSyncs::recover() {
   return store_.write({}, true);
 }
 
-void DeferredSyncs::enable(bool on) {
-  if (enabled_.exchange(on) && !on) checkpoint(true);
-}
-
 void DeferredSyncs::checkpoint(bool sync_store) {
   timer_->cancel();
   disk_.run(
@@ -73,7 +69,7 @@ bool DeferredSyncs::defer(const std::string& path, port::File& file, uint64_t of
                           std::string last_write) {
   PH_ASSERT(offset > 0 && offset <= end, "the first bytes of a file are synced with its name");
   // While checkpoints fail, the syncs of the owners show whether the disk can store events.
-  if (!enabled_ || failing_ || end - offset > kAppendMax || bytes_ >= kBytesMax) return false;
+  if (failing_ || end - offset > kAppendMax || bytes_ >= kBytesMax) return false;
   // A file that can outlast the data directory must not depend on a copy in it.
   if (part_below(path, data_dir_).empty()) return false;
   auto bytes = last_write.size() == end - offset ? Result<std::string>(std::move(last_write))

@@ -35,9 +35,6 @@ class DeferredSyncs {
   // --- loop
   /// Completes the files of the previous run. Call it before they are read. Errors: those of restore_files().
   Result<> recover();
-  /// Must be off below data level 0.3.0, because an older release does not restore the files.
-  void enable(bool on);
-  bool enabled() const { return enabled_; }
   /// Queues a checkpoint, which also closes the descriptors of deleted files. `sync_store`: for an orderly end.
   void checkpoint(bool sync_store = false);
   /// Schedules the checkpoint of the latest group.
@@ -75,7 +72,6 @@ class DeferredSyncs {
   const std::string data_dir_;
   const size_t files_max_;
   std::unique_ptr<port::Timer> timer_;
-  std::atomic<bool> enabled_ = false;
   std::atomic<bool> failing_ = false;  // the latest checkpoint
   std::atomic<uint64_t> bytes_ = 0;    // memory of all copies
 

@@ -35,7 +35,6 @@ struct Deferring : testing::Test {
     files.append(log.path, "head ");
     files.make_durable(log.path);
     log.file = files.open(log.path, port::OpenMode::write_create).value();
-    deferred.enable(true);
   }
   /// Returns the syncs of the store at the moment of the answer; -1 without a success.
   int append(const std::string& bytes, Sync sync = Sync::awaited) {
@@ -232,16 +231,6 @@ TEST_F(Deferring, a_cursor_shares_the_next_sync_or_gets_one) {
   committer.after_next_sync([&] { syncs = store.syncs; });
   loop.advance(Committer::kUnsyncedMax);
   EXPECT_EQ(syncs, 3U);
-}
-
-TEST_F(Deferring, a_lower_data_level_leaves_no_copy_and_syncs_each_group) {
-  append("a", Sync::later);
-  deferred.enable(false);
-  loop.run_posted();
-  EXPECT_EQ(on_disk(), "head a");
-  EXPECT_EQ(append("b", Sync::later), 2);
-  EXPECT_EQ(on_disk(), "head ab");
-  EXPECT_EQ(store.size(), 1U);
 }
 
 TEST_F(Deferring, copies_are_bounded_in_size_and_time) {

@@ -1,7 +1,7 @@
 // WriteCopy: the bytes of an append whose file is not synced yet, as an entry of the store (deferred_syncs.h). A start
 // writes them to the file again, before any other code reads it.
 //
-// Store entry w/<u64 key number>, from data level 0.3.0 on; integers are varints unless noted:
+// Store entry w/<u64 key number>; integers are varints unless noted:
 //   u8 version 1; sized path, relative if it is below the data directory; inode; birth time; end of the anchor;
 //   u32 CRC-32C of the anchor; offset; the bytes
 //

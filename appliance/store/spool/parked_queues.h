@@ -19,7 +19,6 @@
 //   has no readable header, or is not of the main log  false   none
 //   is a gap                                           (1)     none: it has nothing to deliver, and is counted already
 //   needs a new queue, but kQueuesMax exist (2)        false   logged once
-//   needs a new queue, but may_park() is false         false   none
 //   needs a new queue, but the reserve is half gone    false   none
 //   is parked already, and not yet synced              true    none
 //   any other                                          true    it is parked; its queue is created if necessary
@@ -51,13 +50,12 @@ struct ParkingContext {
   port::DeadLetters& dead_letters;
   std::string directory;  // <data_dir>/spool
   uint64_t segment_bytes = 0;
-  std::function<bool()> may_park;  // asked for each new queue
   std::function<bool()> intake_waits = [] { return false; };
   /// Runs if the copies of these records of `log` may be damaged.
   std::function<Result<>(link::Range)> on_damaged = [](link::Range) { return Result<>(); };
   commit::DiskReserve* reserve = nullptr;
 
-  bool may_add_queue() const { return may_park() && (reserve == nullptr || !reserve->exhausted()); }
+  bool may_add_queue() const { return reserve == nullptr || !reserve->exhausted(); }
 };
 
 class ParkedQueues {

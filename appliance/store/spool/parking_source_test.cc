@@ -40,7 +40,6 @@ struct ParkingNode {
   FakeDeadLetters dead;
   LogSourceOptions options{.route = "r", .target = "out"};
   std::unique_ptr<Process> p;
-  bool may_park = true;
   std::set<std::string> refused{"bad"};
   std::map<std::string, LineNumbers> sent, arrived;
   std::map<std::pair<StreamId, uint64_t>, uint64_t> places;  // of the arrived lines
@@ -58,8 +57,7 @@ struct ParkingNode {
     const auto count = [this, &appended](ByteView block) { tally::count_appended(p->books, appended, block); };
     p->log = SegmentLog::open({"r", "/data/spool/r", 8192, nullptr, count}, files, store, random).value();
     p->retention = std::make_unique<LogRetention>(*p->log, std::vector{options.target});
-    ParkingContext context{*p->log, *p->retention, p->loop,       p->disk, files,
-                           store,   dead,          "/data/spool", 8192,    [this] { return may_park; }};
+    ParkingContext context{*p->log, *p->retention, p->loop, p->disk, files, store, dead, "/data/spool", 8192};
     context.reserve = &p->reserve;
     p->source = ParkingSource::open(options, context).value();
     source().on_ready([this] { p->ready = true; });
@@ -302,9 +300,6 @@ TEST_F(ParkingTest, NewQueuesNeedPermissionAndHaveALimit) {
   const auto park = [&](size_t i, size_t to) {
     return source().park(batch.stream, blocks[i].first, blocks[i].last, blocks[i].encoded, std::to_string(to));
   };
-  may_park = false;
-  EXPECT_FALSE(park(0, 0));
-  may_park = true;
   for (size_t i = 0; i < blocks.size(); ++i) EXPECT_EQ(park(i, i), i < ParkedQueues::kQueuesMax);
   EXPECT_TRUE(park(ParkedQueues::kQueuesMax, 0));
 }
@@ -397,9 +392,9 @@ TEST_F(ParkingRules, OnlyTheSharedQueueExceedsTheLimit) {
   EXPECT_TRUE(park(block(), "#"));
 }
 
-TEST_F(ParkingRules, OnlyANewQueueNeedsPermission) {
+TEST_F(ParkingRules, OnlyANewQueueNeedsTheReserve) {
   ASSERT_TRUE(park(block()));
-  may_park = false;
+  files.capacity = files.used() + 1;
   EXPECT_FALSE(park(block(), "other"));
   EXPECT_TRUE(park(block()));
 }

@@ -3,7 +3,6 @@
 #include <algorithm>
 
 #include "store/spool/parked_logs.h"
-#include "store/spool/segment_reader.h"
 #include "store/spool/segment_recovery.h"
 
 namespace ph::spool {
@@ -25,28 +24,6 @@ Result<std::vector<StoredBacklog>> stored_backlogs(const SpoolPlace& place) {
     if (reader.settled < last) out.push_back({std::move(reader), last});
   }
   return out;
-}
-
-Result<bool> any_record(const SpoolPlace& place, uint64_t first, uint64_t last,
-                        const std::function<bool(const Slice& record)>& matches) {
-  PH_ASSIGN(const SpoolReport log, list_spool(place));
-  for (const SegmentReport& segment : log.segments) {
-    if (!log.end || segment.last <= first || segment.first >= last) continue;
-    const auto opened = open_segment(place.files, place.directory + "/" + segment.file);
-    if (!opened && opened.error().code == port::file_errors::not_found) continue;  // delivered meanwhile
-    if (!opened) return std::unexpected(opened.error());
-    const uint64_t epoch = opened->header.header ? opened->header.header->epoch : log.end->epoch;
-    const uint64_t limit = segment.first == log.end->segment ? log.end->offset : opened->size;
-    SegmentReader reader(*opened->file, {epoch, segment.first}, kRecordsOffset, limit);
-    for (;;) {
-      PH_ASSIGN(const SegmentReader::Item item, reader.next(first));
-      if (item.what == SegmentReader::What::end) break;
-      if (!item.payload.empty() && item.header.sequence >= first && item.header.sequence < last &&
-          matches(item.payload))
-        return true;
-    }
-  }
-  return false;
 }
 
 }  // namespace ph::spool

@@ -19,8 +19,4 @@ struct StoredBacklog {
 /// Returns the backlogs that are not empty. Requires `place.store`. Errors: file.*, store.*, spool.*.
 Result<std::vector<StoredBacklog>> stored_backlogs(const SpoolPlace& place);
 
-/// Returns true if one of the whole records [first, last) matches. Errors: as above.
-Result<bool> any_record(const SpoolPlace& place, uint64_t first, uint64_t last,
-                        const std::function<bool(const Slice& record)>& matches);
-
 }  // namespace ph::spool
