@@ -98,7 +98,7 @@ def generated(root: pathlib.Path) -> str:
     """Returns the text of disk_formats.toml."""
     table, features, project = kinds(root), release_features(root), project_version(root)
     entries = {**released(root), project: formats_of(table, project)}
-    out = HEAD.format(previous=max(released(root), key=order, default=project))
+    out = HEAD.format(previous=max(released(root), key=order))
     for kind in table:
         members = {kind.place: kind.prefix or True, "version": kind.version, "as": kind.version_of,
                    "level" if kind.needs else "since": features[kind.needs].since if kind.needs else kind.since,
