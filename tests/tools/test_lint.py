@@ -168,13 +168,13 @@ def test_routes_name_functions_that_exist(tmp_path):
 
     def faults(functions):
         (tmp_path / "ARCHITECTURE.md").write_text(table.replace("{}", functions))
-        return documents.missing_functions(tmp_path, tags)
+        return documents.missing_functions(tmp_path, documents.ROUTES, tags)
 
     assert faults("`Door::open`, `Door::close`, `ring`") == []
     assert faults("`Door::lock`") == ["ARCHITECTURE.md:3: a.cc does not define Door::lock"]
     assert len(faults("open the door")) == 1
     (tmp_path / "ARCHITECTURE.md").write_text("no table\n")
-    assert len(documents.missing_functions(tmp_path, tags)) == 1
+    assert len(documents.missing_functions(tmp_path, documents.ROUTES, tags)) == 1
 
 
 def test_inherited_members_count(tmp_path):

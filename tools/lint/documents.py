@@ -3,8 +3,9 @@
   references  every Markdown file that a source or document names is in the repository
   subjects    ARCHITECTURE.md: the table "subject | folders" names each room, and only folders that exist
   rooms       ARCHITECTURE.md: the table "floor | rooms | contents" lists the folders of each floor
-  routes      ARCHITECTURE.md: the tables "step | function | file" name functions that the file defines
+  routes      each page: the tables "step | function | file" name functions that the file defines
 """
+import os
 import pathlib
 import re
 
@@ -32,9 +33,9 @@ def missing_documents(root, names):
     return faults
 
 
-def missing_functions(root, tags):
+def missing_functions(root, page, tags):
     faults, in_table, tables = [], False, 0
-    for number, line in enumerate((root / ROUTES).read_text().split("\n"), 1):
+    for number, line in enumerate((root / page).read_text().split("\n"), 1):
         if HEADER.match(line):
             in_table, tables = True, tables + 1
         elif not line.startswith("|"):
@@ -44,11 +45,12 @@ def missing_functions(root, tags):
             link = LINK.search(files)
             named = FUNCTION.findall(functions)
             if not link or not named:
-                faults.append(f"{ROUTES}:{number}: a step needs a function and a link to its file")
+                faults.append(f"{page}:{number}: a step needs a function and a link to its file")
             for function in named if link else []:
-                if not tags.defines(link.group(1), function):
-                    faults.append(f"{ROUTES}:{number}: {link.group(1)} does not define {function}")
-    return faults if tables else [f"{ROUTES}:1: no table of steps"]
+                file = os.path.normpath(os.path.join(os.path.dirname(page), link.group(1)))
+                if not tags.defines(file, function):
+                    faults.append(f"{page}:{number}: {file} does not define {function}")
+    return faults if tables or page != ROUTES else [f"{ROUTES}:1: no table of steps"]
 
 
 def wrong_rooms(root, names):
@@ -79,4 +81,5 @@ def wrong_subjects(root, names):
 
 
 def check(root, names, tags):
-    return missing_documents(root, names) + wrong_subjects(root, names) + wrong_rooms(root, names) + missing_functions(root, tags)
+    steps = [fault for page in names if page.endswith(".md") for fault in missing_functions(root, page, tags)]
+    return missing_documents(root, names) + wrong_subjects(root, names) + wrong_rooms(root, names) + steps
