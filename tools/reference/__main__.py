@@ -40,7 +40,7 @@ def main() -> int:
                        "docs/reference/api.md": pages.api(program),
                        "docs/reference/metrics.md": pages.metrics(TREE),
                        "docs/reference/features.md": rollback_page.text(TREE),
-                       "docs/guarantees.md": drops_table.page(TREE),
+                       "docs/reference/drops.md": drops_table.page(TREE),
                        stored_records.GENERATED: stored_records.generated(TREE),
                        "docs/reference/hardware.md": hardware_page.text(),
                        "appliance/dashboard/src/api/documents.ts": types}.items():
