@@ -16,7 +16,9 @@ sign_of() {
     libfmt-dev) echo header fmt/format.h ;;
     libgmock-dev) echo header gmock/gmock.h ;;
     libgtest-dev) echo header gtest/gtest.h ;;
+    libidn-dev) echo header stringprep.h ;;
     libleveldb-dev) echo header leveldb/db.h ;;
+    liblz4-dev) echo header lz4frame.h ;;
     libmbedtls-dev) echo header mbedtls/ssl.h ;;
     libprotozero-dev) echo header protozero/pbf_reader.hpp ;;
     librdkafka-dev) echo header librdkafka/rdkafka.h ;;

@@ -25,7 +25,7 @@ build=(g++ cmake ninja-build pkg-config ccache mold "$boost" libmbedtls-dev libs
 containers=(binutils ca-certificates patchelf python3-yaml skopeo tzdata umoci)
 test=(fdisk python3 python3-pytest python3-paho-mqtt python3-plyvel mosquitto mosquitto-clients prometheus fail2ban faketime
   procps strace openssl haproxy etcd-server iproute2 git groff-base nftables openssh-client systemd dbus-daemon
-  e2fsprogs mount mtools qemu-utils jq curl xz-utils zstd tzdata rsyslog rsyslog-gnutls kcat logrotate bindfs
+  e2fsprogs mount mtools qemu-utils jq curl xz-utils zstd lz4 tzdata rsyslog rsyslog-gnutls kcat logrotate bindfs
   "${containers[@]}" "${databases[@]}")
 interop=()
 command -v npm >/dev/null || interop=(nodejs npm)  # keep a Node.js from another source
