@@ -2,7 +2,7 @@
 
 #include <cstdlib>
 
-#include "base/gzip.h"
+#include "base/compression.h"
 #include "core/settings/paths.h"
 #include "host/helper/durable_file.h"
 #include "host/update/machine.h"

@@ -126,7 +126,11 @@ def zstd(data):
     return subprocess.run(["zstd", "-c"], input=data, stdout=subprocess.PIPE, timeout=patience(30), check=True).stdout
 
 
-@pytest.mark.parametrize("encoding, compress", [("zstd", zstd), ("deflate", zlib.compress)])
+def lz4(data):
+    return subprocess.run(["lz4", "-c"], input=data, stdout=subprocess.PIPE, timeout=patience(30), check=True).stdout
+
+
+@pytest.mark.parametrize("encoding, compress", [("zstd", zstd), ("lz4", lz4), ("deflate", zlib.compress)])
 def test_a_compressed_body_is_read_up_to_request_max(net, encoding, compress):
     node = input_node(net, "http", request_max="1MiB").start()
     lines, headers = [b"line %d" % n for n in range(50_000)], {"Content-Encoding": encoding}
@@ -134,6 +138,14 @@ def test_a_compressed_body_is_read_up_to_request_max(net, encoding, compress):
     assert [post(node, "/events/a", each, headers).status for each in (body[:-1], compress(b"x\n" * 600_000), body)] == [
         400, 413, 200]
     assert stored(node, "a", len(lines)) == lines
+
+
+def test_a_damaged_lz4_body_is_refused(net):
+    node, body = input_node(net, "http").start(), lz4(b"pay 100\n")
+    reply = post(node, "/events/a", body.replace(b"100", b"900"), {"Content-Encoding": "lz4"})
+    assert reply.status == 400 and b"Checksum" in reply.body
+    assert post(node, "/events/a", body, {"Content-Encoding": "lz4"}).status == 200
+    assert stored(node, "a", 1) == [b"pay 100"]
 
 
 def test_zstd_without_its_header_is_not_stored_as_lines(net):

@@ -4,7 +4,7 @@
 
 #include <optional>
 
-#include "base/gzip.h"
+#include "base/compression.h"
 
 namespace ph::lsd {
 namespace {
@@ -208,9 +208,9 @@ TEST(LsdFrames, lines_survive_gzip_also_an_unterminated_tail) {
   auto seen = events(out);
   ASSERT_TRUE(seen && seen->size() == 1 && seen->front().compressed && seen->front().lines.size() == 1);
   EXPECT_EQ(gunzip(seen->front().lines[0], payload.size()).value(), payload);
-  EXPECT_EQ(gunzip(packed, payload.size() - 1).error().code, gzip_errors::too_large);
+  EXPECT_EQ(gunzip(packed, payload.size() - 1).error().code, compression_errors::too_large);
   EXPECT_EQ(gunzip(packed + gzip("more\n"), payload.size() + 5).value(), payload + "more\n") << "two members";
-  EXPECT_EQ(gunzip(packed + "garbage", 1 << 20).error().code, gzip_errors::malformed);
+  EXPECT_EQ(gunzip(packed + "garbage", 1 << 20).error().code, compression_errors::malformed);
   for (size_t n = 0; n < packed.size(); ++n) EXPECT_FALSE(gunzip(ByteView(packed).substr(0, n), 1 << 20)) << n;
   EXPECT_EQ(gunzip(gzip({}), 0).value(), "");
 }

@@ -1,14 +1,15 @@
-// Snappy and LZ4 each have a block format, and a frame format around it. Their projects specify all four.
 #include "core/intake/content_encoding.h"
 
-#include <zstd.h>
+#include <lz4frame.h>
+#include <snappy.h>
 
 #include <algorithm>
 #include <bit>
 #include <cstdint>
 #include <memory>
 
-#include "base/gzip.h"
+#include "base/coding.h"
+#include "base/compression.h"
 
 namespace ph::intake {
 namespace {
@@ -18,163 +19,80 @@ using namespace std::string_view_literals;
 constexpr ByteView kGzipMagic = "\x1F\x8B\x08", kZstdMagic = "\x28\xB5\x2F\xFD", kLz4Magic = "\x04\x22\x4D\x18";
 constexpr ByteView kSnappyMagic = "\xFF\x06\0\0sNaPpY"sv;
 
-/// Takes fields from the front of compressed bytes. Beyond their end it returns zeros, and sets `cut`.
-struct Compressed {
-  ByteView rest;
-  bool cut = false;
-
-  ByteView take(size_t size) {
-    cut = cut || size > rest.size();
-    const ByteView out = rest.substr(0, size);
-    rest.remove_prefix(out.size());
-    return out;
-  }
-  size_t number(size_t size) {
-    size_t out = 0;
-    const ByteView bytes = take(size);
-    for (size_t i = 0; i < bytes.size(); ++i) out |= size_t{static_cast<uint8_t>(bytes[i])} << (8 * i);
-    return out;
-  }
-};
-
-/// The output of a decoder, which checks each addition before it allocates.
-struct Decompressed {
-  size_t bytes_max;
-  std::string text{};
-
-  Result<> append(ByteView bytes) {
-    if (bytes.size() > bytes_max - text.size()) return fail(errors::too_large);
-    text.append(bytes);
-    return {};
-  }
-  /// Repeats earlier bytes. The copy may overlap its own output.
-  Result<> repeat(size_t distance, size_t size) {
-    if (distance == 0 || distance > text.size()) return fail(errors::malformed, "a copy begins before the data");
-    if (size > bytes_max - text.size()) return fail(errors::too_large);
-    const size_t from = text.size() - distance, end = text.size() + size;
-    while (text.size() < end) text.append(text, from, std::min(end - text.size(), text.size() - from));
-    return {};
-  }
-};
-
-Result<> whole(const Compressed& in) {
-  if (in.cut) return fail(errors::malformed, "cut short");
-  return {};
-}
-
-template <auto inflate>
-Result<std::string> decode_with_zlib(ByteView body, size_t bytes_max) {
-  auto plain = inflate(body, bytes_max);
+template <CompressedFormat format>
+Result<std::string> decode_stream(ByteView body, size_t bytes_max) {
+  auto plain = StreamDecompressor::make(format)->all(body, bytes_max);
   if (plain) return plain;
-  return fail(plain.error().code == gzip_errors::too_large ? errors::too_large : errors::malformed,
+  return fail(plain.error().code == compression_errors::too_large ? errors::too_large : errors::malformed,
               plain.error().detail);
 }
 
-/// Streams, because the frames of most senders do not tell their size.
-Result<std::string> decode_zstd(ByteView body, size_t bytes_max) {
-  const std::unique_ptr<ZSTD_DCtx, decltype(&ZSTD_freeDCtx)> context(ZSTD_createDCtx(), &ZSTD_freeDCtx);
-  PH_ASSERT(context != nullptr, "zstd has its memory");
-  Decompressed out{bytes_max};
-  std::string step(ZSTD_DStreamOutSize(), '\0');
-  for (ZSTD_inBuffer from{body.data(), body.size(), 0};;) {
-    ZSTD_outBuffer to{step.data(), step.size(), 0};
-    const size_t left = ZSTD_decompressStream(context.get(), &to, &from);
-    if (ZSTD_isError(left) != 0U) return fail(errors::malformed, ZSTD_getErrorName(left));
-    PH_TRY(out.append({step.data(), to.pos}));
-    if (from.pos < from.size) continue;
-    if (left == 0) return std::move(out.text);
-    if (to.pos < to.size) return fail(errors::malformed, "cut short");
-  }
+/// Validates the block first, so that a few bytes cannot claim a large size and have it allocated.
+Result<> add_snappy_block(ByteView block, size_t bytes_max, std::string& out) {
+  size_t size = 0;
+  if (!snappy::IsValidCompressedBuffer(block.data(), block.size()) ||
+      !snappy::GetUncompressedLength(block.data(), block.size(), &size))
+    return fail(errors::malformed, "a block is damaged");
+  if (size > bytes_max - out.size()) return fail(errors::too_large);
+  out.resize(out.size() + size);
+  const bool decoded = snappy::RawUncompress(block.data(), block.size(), out.data() + out.size() - size);
+  PH_ASSERT(decoded, "the block is valid");
+  return {};
 }
 
-Result<> add_snappy_block(ByteView block, Decompressed& out) {
-  Compressed in{block};
-  size_t end = out.text.size();
-  for (size_t shift = 0, byte = 0x80; (byte & 0x80) != 0 && shift < 32; shift += 7) {
-    byte = in.number(1);
-    end += (byte & 0x7F) << shift;
-  }
-  while (!in.rest.empty()) {
-    const size_t tag = in.number(1), kind = tag & 3, high = tag >> 2;
-    if (kind == 0) {
-      PH_TRY(out.append(in.take(1 + (high < 60 ? high : in.number(high - 59)))));
-    } else if (kind == 1) {
-      PH_TRY(out.repeat((high >> 3) << 8 | in.number(1), 4 + (high & 7)));
-    } else {
-      PH_TRY(out.repeat(in.number(kind == 2 ? 2 : 4), 1 + high));
-    }
-  }
-  if (out.text.size() != end) return fail(errors::malformed, "a block has another size than it declares");
-  return whole(in);
-}
-
-/// Collectors have sent both the block format and the framed one under the name snappy.
+/// Collectors have sent both the block format and the framed one under the name snappy. libsnappy reads only blocks. A
+/// chunk of the framed format has its type (1 byte), its size (3), a masked CRC-32C (4) and its data.
 Result<std::string> decode_snappy(ByteView body, size_t bytes_max) {
-  constexpr size_t kCompressedChunk = 0, kPlainChunk = 1, kFirstSkippable = 0x80;
-  constexpr uint32_t kChecksumMask = 0xA282EAD8;
-  Decompressed out{bytes_max};
+  constexpr uint32_t kCompressedChunk = 0, kPlainChunk = 1, kFirstSkippable = 0x80, kChecksumMask = 0xA282EAD8;
+  std::string out;
   if (!body.starts_with(kSnappyMagic)) {
-    PH_TRY(add_snappy_block(body, out));
-    return std::move(out.text);
+    PH_TRY(add_snappy_block(body, bytes_max, out));
+    return out;
   }
-  for (Compressed in{body}; !in.rest.empty();) {
-    const size_t kind = in.number(1), begin = out.text.size();
-    Compressed chunk{in.take(in.number(3))};
-    PH_TRY(whole(in));
+  for (Reader in(body); !in.at_end();) {
+    const auto head = in.fixed<uint32_t>(), kind = head & 0xFF;
+    Reader chunk(in.take(head >> 8));
+    if (!in.ok()) return fail(errors::malformed, "cut short");
     if (kind >= kFirstSkippable) continue;
     if (kind > kPlainChunk) return fail(errors::malformed, "a chunk has an unknown type");
-    const size_t checksum = chunk.number(4);
-    PH_TRY(kind == kCompressedChunk ? add_snappy_block(chunk.rest, out) : out.append(chunk.rest));
-    if (chunk.cut || checksum != std::rotr(crc32c(ByteView(out.text).substr(begin)), 15) + kChecksumMask)
+    const auto checksum = chunk.fixed<uint32_t>();
+    const size_t begin = out.size();
+    if (kind == kCompressedChunk)
+      PH_TRY(add_snappy_block(chunk.rest(), bytes_max, out));
+    else if (out.append(chunk.rest()).size() > bytes_max)
+      return fail(errors::too_large);
+    if (!chunk.ok() || checksum != std::rotr(crc32c(ByteView(out).substr(begin)), 15) + kChecksumMask)
       return fail(errors::malformed, "a chunk has a wrong checksum");
   }
-  return std::move(out.text);
+  return out;
 }
 
-Result<> add_lz4_block(ByteView block, Decompressed& out) {
-  Compressed in{block};
-  const auto length = [&in](size_t size) {
-    for (size_t more = size == 15 ? 255 : 0; more == 255; size += more) more = in.number(1);
-    return size;
-  };
-  while (!in.rest.empty()) {
-    const size_t token = in.number(1);
-    PH_TRY(out.append(in.take(length(token >> 4))));
-    if (in.rest.empty()) break;  // the last sequence has only literals
-    const size_t distance = in.number(2);
-    PH_TRY(out.repeat(distance, 4 + length(token & 15)));
-  }
-  return whole(in);
-}
-
-/// Skips the checksums, which are optional in this format.
+/// The library verifies each checksum that a frame has.
 Result<std::string> decode_lz4(ByteView body, size_t bytes_max) {
-  constexpr size_t kDictionary = 1, kContentChecksum = 4, kContentSize = 8, kBlockChecksums = 16;
-  constexpr size_t kPlainBlock = size_t{1} << 31;
-  Decompressed out{bytes_max};
-  Compressed in{body};
-  do {
-    if (in.take(kLz4Magic.size()) != kLz4Magic) return fail(errors::malformed, "no frame");
-    const size_t flags = in.number(1);
-    if (flags >> 6 != 1 || (flags & kDictionary) != 0) return fail(errors::malformed, "an unknown kind of frame");
-    in.take((flags & kContentSize) != 0 ? 10 : 2);
-    while (const size_t size = in.number(4)) {
-      const ByteView block = in.take(size & ~kPlainBlock);
-      PH_TRY((size & kPlainBlock) != 0 ? out.append(block) : add_lz4_block(block, out));
-      if ((flags & kBlockChecksums) != 0) in.take(4);
-    }
-    if ((flags & kContentChecksum) != 0) in.take(4);
-  } while (!in.rest.empty());
-  PH_TRY(whole(in));
-  return std::move(out.text);
+  LZ4F_dctx* context = nullptr;
+  LZ4F_createDecompressionContext(&context, LZ4F_VERSION);
+  PH_ASSERT(context != nullptr, "LZ4 has its memory");
+  const std::unique_ptr<LZ4F_dctx, decltype(&LZ4F_freeDecompressionContext)> owner(context,
+                                                                                   &LZ4F_freeDecompressionContext);
+  std::string out, step(StreamDecompressor::kStepBytes, '\0');
+  for (size_t expected = 1; expected > 0 || !body.empty();) {
+    size_t consumed = body.size(), produced = step.size();
+    expected = LZ4F_decompress(context, step.data(), &produced, body.data(), &consumed, nullptr);
+    if (LZ4F_isError(expected) != 0U) return fail(errors::malformed, LZ4F_getErrorName(expected));
+    if (expected > 0 && consumed + produced == 0) return fail(errors::malformed, "cut short");
+    if (produced > bytes_max - out.size()) return fail(errors::too_large);
+    out.append(step, 0, produced);
+    body.remove_prefix(consumed);
+  }
+  return out;
 }
 
 constexpr ContentEncoding kContentEncodings[] = {
-    {"gzip", decode_with_zlib<gunzip>},
-    {"x-gzip", decode_with_zlib<gunzip>},
-    {"deflate", decode_with_zlib<inflate_zlib>},
-    {"zlib", decode_with_zlib<inflate_zlib>},
-    {"zstd", decode_zstd},
+    {"gzip", decode_stream<CompressedFormat::gzip>},
+    {"x-gzip", decode_stream<CompressedFormat::gzip>},
+    {"deflate", decode_stream<CompressedFormat::zlib>},
+    {"zlib", decode_stream<CompressedFormat::zlib>},
+    {"zstd", decode_stream<CompressedFormat::zstd>},
     {"snappy", decode_snappy},
     {"x-snappy-framed", decode_snappy},
     {"lz4", decode_lz4},

@@ -1,6 +1,4 @@
 // The values of Content-Encoding that the inputs read, which are those that an OpenTelemetry Collector can send. Pure.
-//
-// Snappy and LZ4 have no library in the program: their decoders are shorter than the code that would call one.
 #pragma once
 
 #include <cstddef>

@@ -63,9 +63,8 @@ Result<> ObjectLines::move_to(uint64_t from) {
 
 Result<> ObjectLines::restart(uint64_t skip) {
   PH_TRY(move_to(0));
-  if (const auto how = chunk::compression_of(key_); how != chunk::Compression::none) {
-    PH_ASSIGN(decompressor_, chunk::Decompressor::make(how));
-  }
+  if (const auto how = chunk::compression_of(key_); how != chunk::Compression::none)
+    decompressor_ = StreamDecompressor::make(chunk::format_of(how));
   unpacked_ = 0;
   rest_ = Rest::more;
   begun_line_.clear();
@@ -84,13 +83,13 @@ Result<> ObjectLines::restart(uint64_t skip) {
 Result<> ObjectLines::unpack(std::string& out) {
   if (used_ == part_.body.size() && part_from_ + used_ < size_) PH_TRY(move_to(part_from_ + used_));
   const ByteView input = ByteView(part_.body).substr(used_);
-  const size_t plain = std::min(input.size(), chunk::Decompressor::kStepBytes);
-  Result<chunk::Decompressor::Step> step = chunk::Decompressor::Step{plain, plain, true};
+  const size_t plain = std::min(input.size(), StreamDecompressor::kStepBytes);
+  Result<StreamDecompressor::Step> step = StreamDecompressor::Step{plain, plain, true};
   if (decompressor_)
     step = decompressor_->step(input, out);
   else
     out.append(input.substr(0, plain));
-  if (!step && step.error().code == chunk::errors::compressor) return std::unexpected(step.error());
+  if (!step && step.error().code == compression_errors::no_memory) return std::unexpected(step.error());
   if (step) {
     used_ += step->consumed;
     unpacked_ += step->produced;
@@ -108,7 +107,7 @@ Result<ObjectLines::Rest> ObjectLines::fill(std::string& lines) {
   while (rest_ == Rest::more && (whole == 0 || (lines.size() < kBatchBytes && count < kBatchLines))) {
     const size_t before = lines.size();
     // A string that doubles its room would need three times the longest line.
-    if (before > 2 * kBatchBytes) lines.reserve(kLineBytesMax + 2 * chunk::Decompressor::kStepBytes);
+    if (before > 2 * kBatchBytes) lines.reserve(kLineBytesMax + 2 * StreamDecompressor::kStepBytes);
     PH_TRY(unpack(lines));
     const ByteView added = ByteView(lines).substr(before);
     if (const size_t newlines = count_newlines(added); newlines > 0) {

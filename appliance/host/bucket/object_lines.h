@@ -10,7 +10,7 @@
 
 #include "base/limits.h"
 #include "host/bucket/session.h"
-#include "store/chunk/decompressor.h"
+#include "store/chunk/compressor.h"
 
 namespace ph::bucket {
 
@@ -26,7 +26,7 @@ class ObjectLines {
   enum class Rest : uint8_t { more, none, damaged };
 
   /// Returns null if there is no such key. The first `skip` bytes of the lines are left out. Errors here and below:
-  /// those of Session, chunk.compressor.
+  /// those of Session, compression.no_memory.
   static Result<std::unique_ptr<ObjectLines>> open(Session& session, const std::string& key, uint64_t skip);
   ObjectLines(Session& session, std::string key, uint64_t skip);
 
@@ -50,10 +50,10 @@ class ObjectLines {
   const uint64_t skip_;
   http::Response part_;
   std::string etag_;
-  uint64_t size_ = 0;                                  // of the object
-  uint64_t part_from_ = 0;                             // in the object
-  size_t used_ = 0;                                    // of the part
-  std::unique_ptr<chunk::Decompressor> decompressor_;  // null: no compression
+  uint64_t size_ = 0;                                 // of the object
+  uint64_t part_from_ = 0;                            // in the object
+  size_t used_ = 0;                                   // of the part
+  std::unique_ptr<StreamDecompressor> decompressor_;  // null: no compression
   uint64_t unpacked_ = 0;
   std::string begun_line_;  // unpacked, but in no batch yet
   Rest rest_ = Rest::more;

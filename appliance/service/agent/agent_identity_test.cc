@@ -5,7 +5,7 @@
 
 #include <cstdlib>
 
-#include "base/gzip.h"
+#include "base/compression.h"
 #include "support/agent_bench.h"
 
 namespace ph::agent {

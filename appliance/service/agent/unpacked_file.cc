@@ -4,7 +4,6 @@
 #include <utility>
 
 #include "core/agent/fingerprint.h"
-#include "store/chunk/category_entry.h"
 
 namespace ph::agent {
 namespace {
@@ -61,16 +60,14 @@ Result<size_t> UnpackedFile::read_at(uint64_t offset, char* into, size_t size) {
   return lane->output.copy(into, size, std::min<uint64_t>(offset - lane->first, lane->output.size()));
 }
 
-Result<> UnpackedFile::add_lane() {
+void UnpackedFile::add_lane() {
   uint64_t bytes = 0;
   lanes_->remove_if([&bytes](const Lane& lane) {
     bytes += lane.output.capacity() + (lane.file->how_ == chunk::Compression::gzip ? kGzipLaneBytes : kZstdLaneBytes);
     return bytes > kLanesBytesMax;
   });
-  PH_ASSIGN(auto decompressor, chunk::Decompressor::make(how_, large_window_));
-  lanes_->push_front({this, std::move(decompressor)});
+  lanes_->push_front({this, StreamDecompressor::make(chunk::format_of(how_), large_window_)});
   ++lanes_begun_;
-  return {};
 }
 
 /// Returns a lane with the bytes [first, last), as far as the file has them. It is the first lane of the pool.
@@ -81,7 +78,7 @@ Result<UnpackedFile::Lane*> UnpackedFile::advance(uint64_t first, uint64_t last)
   if (best != lanes_->end())
     lanes_->splice(lanes_->begin(), *lanes_, best);
   else
-    PH_TRY(add_lane());
+    add_lane();
   const uint64_t kept = lanes_begun_ > kLanesUsual ? kLookBackBytes : kWindowMax;
   const auto unpacked = unpack(lanes_->front(), first - std::min(first, kept), last);
   if (unpacked) return &lanes_->front();
@@ -100,7 +97,7 @@ Result<> UnpackedFile::unpack(Lane& lane, uint64_t first, uint64_t last) {
     const auto step = lane.decompressor->step({input, size}, lane.output);
     if (const size_t newline = ByteView(lane.output).substr(before).rfind('\n'); newline != ByteView::npos)
       lane.line_end = lane.first + before + newline + 1;
-    if (!step && step.error().code != chunk::errors::damaged) return std::unexpected(step.error());
+    if (!step && step.error().code != compression_errors::malformed) return std::unexpected(step.error());
     if (step && step->consumed == 0 && step->produced == 0) break;
     lane.damaged = !step;
     lane.consumed += step ? step->consumed : 0;

@@ -10,7 +10,7 @@
 #include <string>
 
 #include "port/files.h"
-#include "store/chunk/decompressor.h"
+#include "store/chunk/compressor.h"
 
 namespace ph::agent {
 
@@ -18,7 +18,7 @@ class UnpackedFile final : public port::File {
  public:
   struct Lane {
     const UnpackedFile* file = nullptr;
-    std::unique_ptr<chunk::Decompressor> decompressor;
+    std::unique_ptr<StreamDecompressor> decompressor;
     uint64_t consumed = 0;  // bytes of the compressed file
     uint64_t first = 0;     // position of `output`
     std::string output{};
@@ -34,7 +34,7 @@ class UnpackedFile final : public port::File {
     beyond_limit,
   };
 
-  /// Reads the first bytes, as far as they are intact. Errors: file.*, chunk.compressor.
+  /// Reads the first bytes, as far as they are intact. Errors: file.*, compression.no_memory.
   static Result<std::shared_ptr<UnpackedFile>> open(std::unique_ptr<port::File> packed, chunk::Compression how,
                                                     std::shared_ptr<Lanes> lanes);
   ~UnpackedFile() override;
@@ -60,7 +60,7 @@ class UnpackedFile final : public port::File {
   UnpackedFile() = default;
   Result<Lane*> advance(uint64_t first, uint64_t last);
   Result<> unpack(Lane& lane, uint64_t first, uint64_t last);
-  Result<> add_lane();
+  void add_lane();
 
   std::unique_ptr<port::File> packed_;
   chunk::Compression how_ = chunk::Compression::gzip;

@@ -4,7 +4,7 @@
 
 #include <map>
 #include <memory>
-#include "base/gzip.h"
+#include "base/compression.h"
 #include "core/security/address.h"
 #include "service/dashboard/json.h"
 

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "base/gzip.h"
+#include "base/compression.h"
 #include "base/log.h"
 #include "base/server_text.h"
 #include "core/http_output/body_size.h"

@@ -4,7 +4,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "base/gzip.h"
+#include "base/compression.h"
 #include "service/events/delivery_driver.h"
 #include "support/foreign_server.h"
 #include "support/line_source.h"

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "base/gzip.h"
+#include "base/compression.h"
 
 namespace ph::relay {
 namespace {

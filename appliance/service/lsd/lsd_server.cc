@@ -2,8 +2,8 @@
 
 #include <algorithm>
 
+#include "base/compression.h"
 #include "base/counted.h"
-#include "base/gzip.h"
 #include "base/log.h"
 #include "base/stored_records.h"
 #include "codec/event/block.h"

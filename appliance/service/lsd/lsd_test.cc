@@ -4,7 +4,7 @@
 
 #include <deque>
 
-#include "base/gzip.h"
+#include "base/compression.h"
 #include "codec/event/block.h"
 #include "service/events/delivery_driver.h"
 #include "service/lsd/lsd_server.h"

@@ -5,6 +5,7 @@
 #include <memory>
 #include <string>
 
+#include "base/compression.h"
 #include "core/http_output/format.h"
 #include "core/settings/files.h"
 
@@ -12,11 +13,8 @@ namespace ph::s3 {
 
 class ObjectBody {
  public:
-  class Stream;
-
   /// `events` and `options` must outlive the object.
   ObjectBody(const post::Request& events, const post::BodyOptions& options, settings::Compress how);
-  ~ObjectBody();
 
   /// Adds some events. Returns true if they were the last ones. `scratch` is overwritten.
   bool step(std::string& scratch);
@@ -25,7 +23,7 @@ class ObjectBody {
  private:
   const post::Request& events_;
   const post::BodyOptions& options_;
-  std::unique_ptr<Stream> stream_;  // null: no compression
+  std::unique_ptr<StreamCompressor> stream_;  // null: no compression
   size_t next_piece_ = 0;
   std::string out_;
 };

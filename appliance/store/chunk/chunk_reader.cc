@@ -195,10 +195,9 @@ Result<> ChunkReader::copy_lines(port::File& file, uint64_t end, size_t bytes, s
 }
 
 Result<> ChunkReader::inflate_lines(port::File& file, const CommittedChunk& chunk, size_t bytes, std::string& to) {
-  if (!inflation_) {
-    PH_ASSIGN(auto made, Decompressor::make(compression_of(chunk.file)));
-    inflation_ = Inflation{std::move(made), at_.offset, at_.inflated, {}};
-  }
+  if (!inflation_)
+    inflation_ =
+        Inflation{StreamDecompressor::make(format_of(compression_of(chunk.file))), at_.offset, at_.inflated, {}};
   Inflation& state = *inflation_;
   std::string buffer;
   ByteView input;
@@ -206,10 +205,10 @@ Result<> ChunkReader::inflate_lines(port::File& file, const CommittedChunk& chun
     if (input.empty()) {
       buffer.clear();
       const uint64_t left = chunk.end_offset - std::min(chunk.end_offset, state.consumed);
-      PH_TRY(append_from(file, state.consumed, std::min<uint64_t>(left, Decompressor::kStepBytes), buffer));
+      PH_TRY(append_from(file, state.consumed, std::min<uint64_t>(left, StreamDecompressor::kStepBytes), buffer));
       input = buffer;
     }
-    PH_ASSIGN(const Decompressor::Step step, state.decompressor->step(input, state.rest));
+    PH_ASSIGN(const StreamDecompressor::Step step, step_in_chunk(*state.decompressor, input, state.rest));
     if (step.consumed + step.produced == 0 && !step.member_ended) return fail(errors::damaged);  // it ends too early
     input.remove_prefix(step.consumed);
     state.consumed += step.consumed;

@@ -15,7 +15,7 @@
 #include "base/limits.h"
 #include "store/chunk/chunk_record.h"
 #include "store/chunk/committed_chunks.h"
-#include "store/chunk/decompressor.h"
+#include "store/chunk/compressor.h"
 
 namespace ph::chunk {
 
@@ -55,7 +55,7 @@ class ChunkReader {
       : place_(std::move(place)), range_(range), at_(range.after) {}
 
   /// Returns the next lines: about `bytes` of them, or one longer line. After an error, use a new reader.
-  /// Errors: those of CommittedChunks, chunk.compressor.
+  /// Errors: those of CommittedChunks, compression.no_memory.
   Result<LineBatch> next(size_t bytes);
   /// Returns the end of the lines that were committed at the first next(); nullopt if the reader follows new ones.
   const std::optional<Position>& last() const { return last_; }
@@ -65,7 +65,7 @@ class ChunkReader {
 
   /// State in a compressed chunk.
   struct Inflation {
-    std::unique_ptr<Decompressor> decompressor;
+    std::unique_ptr<StreamDecompressor> decompressor;
     uint64_t consumed = 0;  // offset in the file of the next input
     uint64_t skip = 0;      // bytes of output that lie before the position
     std::string rest;       // output behind the last whole line

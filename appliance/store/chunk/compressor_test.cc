@@ -16,7 +16,7 @@ class CompressorOf : public testing::TestWithParam<Compression> {
     uint64_t said = compressor_
                         .member(GetParam(), std::vector<LinePart>(lines.begin(), lines.end()),
                                 [&](ByteView piece) {
-                                  EXPECT_LE(piece.size(), Compressor::kPiece);
+                                  EXPECT_LE(piece.size(), StreamCompressor::kPieceBytes);
                                   out.append(piece);
                                   return Result<>();
                                 })

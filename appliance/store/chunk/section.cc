@@ -5,7 +5,6 @@
 #include "base/coding.h"
 #include "base/stored_records.h"
 #include "store/chunk/category_entry.h"
-#include "store/chunk/decompressor.h"
 
 namespace ph::chunk {
 namespace {
@@ -99,15 +98,21 @@ Result<std::string> compressed(Compressor& compressor, Compression how, std::str
 
 }  // namespace
 
+Result<StreamDecompressor::Step> step_in_chunk(StreamDecompressor& decompressor, ByteView input, std::string& out) {
+  auto step = decompressor.step(input, out);
+  if (!step && step.error().code == compression_errors::malformed) step.error().code = errors::damaged;
+  return step;
+}
+
 Result<Section> read_frames(port::File& file, Compression how, uint64_t first, uint64_t last) {
   if (last - first > 2 * Section::kLinesMax) return fail(errors::damaged);
   std::string bytes(last - first, '\0');
   PH_TRY(file.read_at(first, bytes.data(), bytes.size()));  // missing bytes stay 0, and fail a checksum
-  PH_ASSIGN(const auto decompressor, Decompressor::make(how));
+  const auto decompressor = StreamDecompressor::make(format_of(how));
   Section out{.first = first, .last = last};
   Section::Frame frame;
   for (ByteView input = bytes; !input.empty() || frame.size > 0;) {
-    PH_ASSIGN(const Decompressor::Step step, decompressor->step(input, out.lines));
+    PH_ASSIGN(const StreamDecompressor::Step step, step_in_chunk(*decompressor, input, out.lines));
     if (step.consumed + step.produced == 0 || out.lines.size() > Section::kLinesMax ||
         out.frames.size() == Section::kFramesMax)
       return fail(errors::damaged);
@@ -157,8 +162,8 @@ Result<std::optional<uint64_t>> former_size(port::File& file, Compression how) {
 }
 
 Result<bool> is_as_written(port::File& file, Compression how) {
-  PH_ASSIGN(const auto decompressor, Decompressor::make(how));
-  std::string buffer(Decompressor::kStepBytes, '\0'), lines;
+  const auto decompressor = StreamDecompressor::make(format_of(how));
+  std::string buffer(StreamDecompressor::kStepBytes, '\0'), lines;
   ByteView input;
   Section::Frame frame;
   for (uint64_t offset = 0;; lines.clear()) {

@@ -37,8 +37,10 @@ struct Section {
   std::string lines;
 };
 
-/// Reads the members or frames in [first, last) of a file. Errors: file.*, chunk.compressor, chunk.damaged (also beyond
-/// the limits of a section).
+/// Like StreamDecompressor::step(), but malformed data is chunk.damaged.
+Result<StreamDecompressor::Step> step_in_chunk(StreamDecompressor& decompressor, ByteView input, std::string& out);
+/// Reads the members or frames in [first, last) of a file. Errors: file.*, compression.no_memory, chunk.damaged (also
+/// beyond the limits of a section).
 Result<Section> read_frames(port::File& file, Compression how, uint64_t first, uint64_t last);
 Result<std::string> encode_section(const Section& section, Compression how, Compressor& compressor);
 /// Returns the section of a repacked chunk that has this former offset. Errors: as read_frames().
@@ -47,7 +49,7 @@ Result<Section> read_section(port::File& file, Compression how, uint64_t offset)
 /// Returns the former size of a repacked chunk; nullopt for other files. Errors: file.*.
 Result<std::optional<uint64_t>> former_size(port::File& file, Compression how);
 /// Returns true if the file consists of intact members or frames with lines, unlike a repacked or damaged one. Reads
-/// all of it. Errors: file.*, chunk.compressor.
+/// all of it. Errors: file.*, compression.no_memory.
 Result<bool> is_as_written(port::File& file, Compression how);
 /// Returns the offset of the position at the end of a chunk with `size` bytes. Errors: file.*.
 Result<uint64_t> end_offset(port::Directory& directory, const std::string& name, uint64_t size);
