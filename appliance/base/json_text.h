@@ -12,7 +12,8 @@ namespace ph {
 /// parsed. Returns false if the text had such a byte.
 bool append_json_string(std::string& out, ByteView text);
 
-/// Returns RFC 3339 with milliseconds and 'Z'.
-std::string to_rfc3339(WallTime t);
+/// Appends a time in RFC 3339, with `digits` digits of its fraction (0 to 9) and 'Z'.
+void append_rfc3339(std::string& out, std::chrono::sys_seconds time, uint32_t nanoseconds, size_t digits);
+std::string to_rfc3339(WallTime t, size_t digits = 3);
 
 }  // namespace ph

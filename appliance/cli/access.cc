@@ -64,7 +64,7 @@ std::string first_line(std::istream& in) {
   std::string line;
   for (char c = 0; line.size() <= 4 * kPasswordMax && in.get(c);) {
     line += c;
-    const bool utf16 = line.starts_with("\xFF\xFE");
+    const bool utf16 = byte_order_mark(line) == ByteOrderMark::utf16le;
     if (utf16 ? line.size() % 2 == 0 && line.ends_with(std::string_view("\n\0", 2)) : c == '\n') break;
   }
   line = decode_secret(std::move(line));

@@ -25,12 +25,12 @@ Result<std::vector<security::JwtKey>> jwt_keys(const settings::Jwt& from) {
     PH_TRY(add_secret(std::move(secret)));
   }
   if (!from.public_key_file.empty()) {
-    PH_ASSIGN(const std::string pem, io::read_text(from.public_key_file));
+    PH_ASSIGN(const std::string pem, io::read_installed_text(from.public_key_file));
     PH_ASSIGN(const JwtKey::Kind kind, io::public_key_kind(pem, from.public_key_file));
     out.push_back({kind, std::nullopt, pem});
   }
   if (!from.jwks_file.empty()) {
-    PH_ASSIGN(const std::string text, io::read_text(from.jwks_file));
+    PH_ASSIGN(const std::string text, io::read_installed_text(from.jwks_file));
     auto keys = security::parse_jwks(text);
     if (!keys) return fail(keys.error().code, from.jwks_file + ": " + keys.error().detail);
     for (JwtKey& key : *keys) out.push_back(std::move(key));
@@ -41,7 +41,7 @@ Result<std::vector<security::JwtKey>> jwt_keys(const settings::Jwt& from) {
 /// A user that stands in the configuration itself counts before one of a password file.
 Result<> add_users(const std::string& file, security::Users& to) {
   if (file.empty()) return {};
-  PH_ASSIGN(const std::string text, io::read_text(file));
+  PH_ASSIGN(const std::string text, io::read_installed_text(file));
   auto entries = security::parse_password_file(text);
   if (!entries) return fail(security::errors::bad_file, file + ": " + entries.error().detail);
   for (auto& [name, hash] : *entries) to.emplace(std::move(name), security::User{std::move(hash), {}, false});
@@ -72,7 +72,7 @@ Result<std::shared_ptr<const security::PskKeys>> read_psk(const settings::Access
   for (const auto& row : access.psk_identities)
     if (row.realm == realm) keys.emplace(row.identity, row.key);
   if (access.psk && realm.empty()) {
-    PH_ASSIGN(const std::string text, io::read_text(access.psk->file));
+    PH_ASSIGN(const std::string text, io::read_installed_text(access.psk->file));
     auto more = security::parse_psk_file(text);
     if (!more) return fail(more.error().code, access.psk->file + ": " + more.error().detail);
     const auto weak =

@@ -12,7 +12,7 @@
 namespace ph::io {
 
 Result<std::string> read_config_text(const std::string& path) {
-  return read_text(path, settings::kDocumentMax);
+  return read_installed_text(path, settings::kDocumentMax);
 }
 
 std::string host_name() {
@@ -33,7 +33,7 @@ bool is_appliance() {
 }
 
 Result<settings::Outcome> checked_config(const std::string& path) {
-  PH_ASSIGN(const std::string text, read_config_text(path));
+  PH_ASSIGN(const std::string text, read_text(path, settings::kDocumentMax));
   settings::Outcome outcome = settings::parse(text, host_name());
   check_files(outcome);
   check_places(outcome);

@@ -9,6 +9,8 @@
 #include <cstring>
 
 #include "base/base64.h"
+#include "base/json_text.h"
+#include "base/saved_text.h"
 #include "core/security/jwt.h"
 #include "core/security/password.h"
 #include "core/security/psk.h"
@@ -28,9 +30,7 @@ using settings::Severity;
 using Kind = NamedFile::Kind;
 
 std::string date_of(WallTime t) {
-  const std::chrono::year_month_day day(std::chrono::floor<std::chrono::days>(t));
-  return fmt::format("{:04}-{:02}-{:02}", static_cast<int>(day.year()), static_cast<unsigned>(day.month()),
-                     static_cast<unsigned>(day.day()));
+  return to_rfc3339(t).substr(0, 10);
 }
 
 class FileCheck {
@@ -153,7 +153,8 @@ class FileCheck {
   void content(const NamedFile& file) {
     const bool secret = file.kind == Kind::jwt_secret || file.kind == Kind::server_secret;
     const bool binary = of_tls(file) || file.kind == Kind::server_certificate || file.kind == Kind::server_key;
-    const auto text = secret ? read_secret(file.path) : binary ? read_bytes(file.path) : read_text(file.path);
+    const auto text = secret ? read_secret(file.path) : binary ? read_bytes(file.path) : read_installed_text(file.path);
+    if (!secret) check_encoding(outcome_, file.path, file.place);
     const std::string fault = text ? fault_of(file, *text) : text.error().detail;
     if (!fault.empty())
       add(Severity::error, file.place, fault.starts_with(file.path) ? fault : file.path + ": " + fault);
@@ -202,6 +203,13 @@ class FileCheck {
 void check_files(settings::Outcome& outcome) {
   FileCheck(outcome).run();
   std::ranges::stable_sort(outcome.diagnostics, {}, &Diagnostic::place);
+}
+
+void check_encoding(settings::Outcome& outcome, const std::string& path, settings::Place place) {
+  if (struct stat info{}; ::stat(path.c_str(), &info) != 0 || !S_ISREG(info.st_mode)) return;
+  if (missing_utf16_mark(read_bytes(path).value_or("")).empty()) return;
+  outcome.diagnostics.push_back(
+      {Severity::error, place, path + ": the text is in UTF-16 without a byte order mark", "save it as UTF-8", true});
 }
 
 }  // namespace ph::io

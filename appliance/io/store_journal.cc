@@ -2,8 +2,10 @@
 
 #include <algorithm>
 
+#include <fmt/format.h>
 #include "base/coding.h"
 #include "base/log.h"
+#include "base/number_text.h"
 #include "base/stored_records.h"
 #include "io/level_store.h"
 #include "io/random_seed.h"
@@ -20,27 +22,9 @@ constexpr uint64_t kPageBytes = 4096;
 constexpr ByteView kRecordMagic = "PSB";
 constexpr size_t kRecordHeadBytes = 24;
 constexpr ByteView kSuffix = ".jnl";
-constexpr ByteView kDigits = "0123456789abcdef";
 
 enum EntryKind : uint8_t { kPut = 1, kDelete = 2 };
 enum RecordForm : char { kFirst = '1', kChained = '2', kCompressed = '3' };  // the last byte of the magic
-
-/// Lower-case hex, all of `text`.
-std::optional<uint64_t> parse_hex(ByteView text) {
-  uint64_t number = 0;
-  for (char c : text) {
-    size_t digit = kDigits.find(c);
-    if (digit == kDigits.npos) return std::nullopt;
-    number = number << 4 | digit;
-  }
-  return number;
-}
-
-std::string hex(uint64_t value, int digits) {
-  std::string out;
-  for (int shift = digits * 4 - 4; shift >= 0; shift -= 4) out.push_back(kDigits[value >> shift & 0xF]);
-  return out;
-}
 
 uint32_t seed_of(uint32_t salt) {
   std::string bytes;
@@ -185,7 +169,7 @@ Result<> write_zeroed(const std::string& directory, port::File& file, uint64_t o
 }  // namespace
 
 std::string StoreJournal::path_of(const Segment& segment) const {
-  return directory_ + "/" + hex(segment.first, 16) + "-" + hex(segment.salt, 8) + std::string(kSuffix);
+  return fmt::format("{}/{:016x}-{:08x}{}", directory_, segment.first, segment.salt, kSuffix);
 }
 
 uint32_t StoreJournal::boot() {
@@ -203,9 +187,9 @@ Result<> StoreJournal::list() {
   for (const auto& entry : *entries) {
     ByteView name = entry.name;
     if (name.size() != 16 + 1 + 8 + kSuffix.size() || name[16] != '-' || !name.ends_with(kSuffix)) continue;
-    auto first = parse_hex(name.substr(0, 16));
-    auto salt = parse_hex(name.substr(17, 8));
-    if (first && salt && *first > 0) segments_.push_back({*first, static_cast<uint32_t>(*salt), counted_});
+    auto first = parse_number<uint64_t>(name.substr(0, 16), 16);
+    auto salt = parse_number<uint32_t>(name.substr(17, 8), 16);
+    if (first && salt && *first > 0) segments_.push_back({*first, *salt, counted_});
   }
   std::ranges::sort(segments_, {}, &Segment::first);
   return {};

@@ -28,6 +28,13 @@ std::unexpected<Error> over_limit(const std::string& path, size_t bytes_max) {
                                              (mebibytes ? " MiB" : " bytes"));
 }
 
+Result<std::string> read_decoded(const std::string& path, size_t bytes_max, decltype(&decode_text) decode) {
+  PH_ASSIGN(std::string bytes, read_bytes(path, bytes_max));
+  auto text = decode(std::move(bytes));
+  if (!text) text.error().detail.insert(0, shown_path(path) + ": ");
+  return text;
+}
+
 }  // namespace
 
 Result<std::string> read_bytes(const std::string& path, size_t bytes_max) {
@@ -54,10 +61,11 @@ Result<std::string> read_bytes(const std::string& path, size_t bytes_max) {
 }
 
 Result<std::string> read_text(const std::string& path, size_t bytes_max) {
-  PH_ASSIGN(std::string bytes, read_bytes(path, bytes_max));
-  auto text = decode_text(std::move(bytes));
-  if (!text) text.error().detail.insert(0, shown_path(path) + ": ");
-  return text;
+  return read_decoded(path, bytes_max, decode_text);
+}
+
+Result<std::string> read_installed_text(const std::string& path, size_t bytes_max) {
+  return read_decoded(path, bytes_max, decode_installed_text);
 }
 
 Result<std::string> read_secret(const std::string& path) {

@@ -15,6 +15,8 @@ inline constexpr size_t kUserFileMax = 64UL << 20;
 Result<std::string> read_bytes(const std::string& path, size_t bytes_max = kUserFileMax);
 /// Returns the text in UTF-8 (base/saved_text.h).
 Result<std::string> read_text(const std::string& path, size_t bytes_max = kUserFileMax);
+/// Like read_text(), for a file with which a node runs: see decode_installed_text().
+Result<std::string> read_installed_text(const std::string& path, size_t bytes_max = kUserFileMax);
 /// Returns the content of a file with one secret, without the newline at its end.
 Result<std::string> read_secret(const std::string& path);
 

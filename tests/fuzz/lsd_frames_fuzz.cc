@@ -4,7 +4,7 @@
 #include <cstdlib>
 #include <string>
 
-#include "base/gzip.h"
+#include "base/compression.h"
 #include "codec/lsd/frames.h"
 
 namespace {

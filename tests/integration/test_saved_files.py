@@ -53,6 +53,20 @@ def test_each_file_of_a_node_may_have_each_encoding(gateway, tmp_path, form):  #
     assert 'username = "ann"\ntopics = ["a"]' in converted
 
 
+@pytest.mark.parametrize("encoding", ["utf-16-le", "utf-16-be"])
+def test_utf16_without_a_mark_is_refused_but_stops_no_node_that_ran_with_it(gateway, tmp_path, encoding):  # noqa: F811
+    passwords = tmp_path / "passwd"
+    passwords.write_text(f"ann:{hash_of(tmp_path, 'x', 'word')}\n", encoding)
+    node = gateway({"authn": {"password_file": passwords}}, {"allow_anonymous": False}, start=False)
+    said = run(node, "config", "check", node.config_path, code=2)
+    assert f"{passwords}: the text is in UTF-16 without a byte order mark" in said
+    node.config_path.write_text(node.config_path.read_text(), encoding)
+    assert "byte order mark" in run(node, "config", "check", node.config_path, code=2)
+    node.start()
+    assert accepted(node, "ann", "word")
+    assert "byte order mark" in verb(node, "users", "import", passwords, code=2)
+
+
 @pytest.mark.parametrize("text, named", [
     ("[[listener]]\nbind = \u201c127.0.0.1:1883\u201d\n", "quot"), ("[broker]\npacket_max = 10MB\n", '"10MB"'),
     ('[[listener]]\nbind = "mqtt://host:1883"\n', "host:1883")])
@@ -68,7 +82,8 @@ def test_users_of_emqx_are_imported(gateway, tmp_path):  # noqa: F811
                             check=True).stdout
     files = {"csv": f"Users of plant 1;;;\n;;;\nuser_id;password_hash;salt;is_superuser\n\nb;{bcrypt};;FALSE\n;;;\n"
                     f"s;{hashlib.sha256(b'saltone').hexdigest()};salt;FALSE\n",
-             "json": json.dumps([{"user_id": "p", "password": "one", "is_superuser": False, "remarks": "hall 2"}], indent=2)}
+             "json": "// exported\n" + json.dumps([{"user_id": "p", "password": "one", "is_superuser": False,
+                                                    "remarks": "hall 2"}], indent=2)}
     for name, text in files.items():
         (tmp_path / name).write_bytes(FORMS["windows"](text))
         verb(node, "users", "import", tmp_path / name)

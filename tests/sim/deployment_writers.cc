@@ -8,7 +8,7 @@
 #include <algorithm>
 #include <map>
 
-#include "base/gzip.h"
+#include "base/compression.h"
 #include "sim/deployment_producers.h"
 
 namespace ph::sim {

@@ -6,6 +6,7 @@
 #include <chrono>
 
 #include "base/ascii.h"
+#include "base/json_text.h"
 #include "codec/json/scan.h"
 
 namespace ph::event {
@@ -93,27 +94,8 @@ std::optional<int64_t> time_of_member(ByteView event, ByteView key) {
 }
 
 void append_time(std::string& out, int64_t time_ns) {
-  constexpr int64_t kDaySeconds = 86'400;
-  const int64_t seconds = time_ns / kSecondNs;
-  const auto of_day = static_cast<uint32_t>(seconds % kDaySeconds);
-  const std::chrono::year_month_day date{std::chrono::sys_days(std::chrono::days(seconds / kDaySeconds))};
-  auto text = std::to_array("0000-00-00T00:00:00.000000000Z");
-  const auto put_pair = [&text](size_t at, uint32_t number) {
-    text[at] = static_cast<char>('0' + number / 10);
-    text[at + 1] = static_cast<char>('0' + number % 10);
-  };
-  const auto year = static_cast<uint32_t>(static_cast<int>(date.year()));
-  put_pair(0, year / 100);
-  put_pair(2, year % 100);
-  put_pair(5, static_cast<unsigned>(date.month()));
-  put_pair(8, static_cast<unsigned>(date.day()));
-  put_pair(11, of_day / 3600);
-  put_pair(14, of_day / 60 % 60);
-  put_pair(17, of_day % 60);
-  // The leading 1 keeps the zeros, and then becomes the point.
-  std::to_chars(&text[19], &text[29], static_cast<uint32_t>(kSecondNs + time_ns % kSecondNs));
-  text[19] = '.';
-  out.append(text.data(), text.size() - 1);
+  append_rfc3339(out, std::chrono::sys_seconds(std::chrono::seconds(time_ns / kSecondNs)),
+                 static_cast<uint32_t>(time_ns % kSecondNs), 9);
 }
 
 }  // namespace ph::event

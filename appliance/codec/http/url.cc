@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "base/ascii.h"
+#include "base/hex.h"
 
 namespace ph::http {
 
@@ -26,10 +27,9 @@ std::optional<std::string> percent_decode(ByteView text) {
       out.push_back(text[i]);
       continue;
     }
-    const int high = i + 2 < text.size() ? hex_digit(text[i + 1]) : -1;
-    const int low = high >= 0 ? hex_digit(text[i + 2]) : -1;
-    if (low < 0) return std::nullopt;
-    out.push_back(static_cast<char>(high << 4 | low));
+    const auto byte = from_hex(text.substr(i + 1, 2));
+    if (!byte || byte->empty()) return std::nullopt;
+    out += *byte;
     i += 2;
   }
   return out;

@@ -1,12 +1,9 @@
 #include "codec/json/scan.h"
 
 #include <algorithm>
-#include <optional>
 
 #include "base/ascii.h"
-#include "base/coding.h"
 #include "base/json_lanes.h"
-#include "base/saved_text.h"
 #include "base/utf8.h"
 #include "codec/json/escape.h"
 
@@ -16,13 +13,6 @@ namespace {
 constexpr int kJsonDepthMax = 32;
 constexpr ByteView kEscapeLetters = "\"n\\/bfrt";
 constexpr ByteView kEscapedBytes = "\"\n\\/\b\f\r\t";
-
-/// Removes a leading escape of the form \u00e4, and returns its unit of UTF-16.
-std::optional<uint16_t> take_unit(ByteView& text) {
-  const auto unit = escaped_unit(text);
-  if (unit) text.remove_prefix(kUnitEscapeBytes);
-  return unit;
-}
 
 class JsonScanner {
  public:
@@ -129,10 +119,10 @@ class JsonScanner {
       rest_.remove_prefix(2);
       return true;
     }
-    const std::optional<uint16_t> unit = take_unit(rest_);
-    if (unit && (*unit & 0xF800) == 0xD800 && (*unit >= 0xDC00 || (take_unit(rest_).value_or(0) & 0xFC00) != 0xDC00))
-      bad_unicode_ = true;
-    return unit.has_value();
+    const EscapedCharacter escape = escaped_character(rest_);
+    bad_unicode_ = bad_unicode_ || escape.half_pair;
+    rest_.remove_prefix(escape.size);
+    return escape.size > 0;
   }
 
   ByteView rest_;
@@ -150,10 +140,9 @@ void append_unescaped(std::string& out, ByteView escaped) {
   for (size_t at = escaped.find('\\'); at != ByteView::npos; at = escaped.find('\\')) {
     out.append(escaped.substr(0, at));
     escaped.remove_prefix(at);
-    if (escaped[1] == 'u') {
-      std::string units;
-      while (const auto unit = take_unit(escaped)) put_fixed(units, *unit);
-      append_from_utf16(out, units, false);
+    if (const Character escape = escaped_character(escaped); escape.size > 0) {
+      append_utf8(out, escape.point);
+      escaped.remove_prefix(escape.size);
     } else {
       out.push_back(kEscapedBytes[std::ranges::find(kEscapeLetters, escaped[1]) - kEscapeLetters.begin()]);
       escaped.remove_prefix(2);

@@ -10,7 +10,7 @@
 namespace ph::s3 {
 
 Result<Credentials> parse_credentials(std::string file) {
-  PH_ASSIGN(const std::string text, decode_text(std::move(file)));
+  PH_ASSIGN(const std::string text, decode_installed_text(std::move(file)));
   std::map<std::string_view, Credentials> profiles;
   std::string_view profile = "default", rest = text;
   for (size_t number = 1; !rest.empty(); ++number) {

@@ -6,6 +6,7 @@
 #include <array>
 
 #include "base/ascii.h"
+#include "base/saved_text.h"
 
 namespace ph::syslog {
 namespace {
@@ -129,8 +130,7 @@ void take_version_1(Scanner in, Message& out) {
     if (data != "-") out.data = data;
     in = at;
   }
-  in.skip("\xEF\xBB\xBF");
-  out.text = in.rest;
+  out.text = without_utf8_mark(in.rest);
 }
 
 // --- RFC 3164

@@ -3,17 +3,13 @@
 #include "base/saved_text.h"
 
 namespace ph::agent {
-namespace {
-
-constexpr ByteView kOrderMark = "\xEF\xBB\xBF";
-
-}  // namespace
 
 Encoding encoding_of(ByteView first_bytes, Encoding configured) {
   if (configured == Encoding::raw) return configured;
-  if (first_bytes.starts_with("\xFF\xFE")) return Encoding::utf16le;
-  if (first_bytes.starts_with("\xFE\xFF")) return Encoding::utf16be;
-  return first_bytes.starts_with(kOrderMark) ? Encoding::utf8 : configured;
+  const ByteOrderMark mark = byte_order_mark(first_bytes);
+  if (mark == ByteOrderMark::utf16le) return Encoding::utf16le;
+  if (mark == ByteOrderMark::utf16be) return Encoding::utf16be;
+  return mark == ByteOrderMark::utf8 ? Encoding::utf8 : configured;
 }
 
 size_t line_size(ByteView bytes, uint64_t position, Encoding encoding) {
@@ -38,8 +34,7 @@ ByteView without_line_marks(ByteView line, Encoding encoding) {
   if (line.ends_with('\n')) line.remove_suffix(1);
   if (encoding == Encoding::raw) return line;
   if (line.ends_with('\r')) line.remove_suffix(1);
-  if (line.starts_with(kOrderMark)) line.remove_prefix(kOrderMark.size());
-  return line;
+  return without_utf8_mark(line);
 }
 
 }  // namespace ph::agent

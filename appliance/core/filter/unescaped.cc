@@ -16,20 +16,7 @@ Character read_escape(ByteView text) {
   if (text.size() < 2) return {};
   for (size_t i = 0; i < kNames.size(); ++i)
     if (text[1] == kNames[i]) return {static_cast<char32_t>(kValues[i]), 2};
-  const auto unit = escaped_unit(text);
-  if (!unit) return {};
-  if (*unit < 0xD800 || *unit > 0xDFFF) return {*unit, kUnitEscapeBytes};
-  const uint32_t low = escaped_unit(text.substr(kUnitEscapeBytes)).value_or(0);
-  if (*unit >= 0xDC00 || low < 0xDC00 || low > 0xDFFF) return {0xFFFD, kUnitEscapeBytes};
-  return {0x10000 + ((*unit - 0xD800U) << 10) + (low - 0xDC00), 2 * kUnitEscapeBytes};
-}
-
-/// Returns the number of bytes.
-uint8_t write_utf8(char* out, char32_t point) {
-  const uint8_t size = point < 0x80 ? 1 : point < 0x800 ? 2 : point < 0x10000 ? 3 : 4;
-  for (size_t i = size - 1U; i > 0; --i, point >>= 6) out[i] = static_cast<char>(0x80 | (point & 0x3F));
-  out[0] = static_cast<char>(size == 1 ? point : (0xFF00U >> size) | point);
-  return size;
+  return escaped_character(text);
 }
 
 }  // namespace
@@ -49,7 +36,8 @@ Unescaped::Unescaped(ByteView source, std::pmr::memory_resource* memory, ByteVie
     }
     written += source.copy(text_.data() + written, at - read, read);
     escapes_.push_back({static_cast<uint32_t>(written), static_cast<uint32_t>(at),
-                        write_utf8(text_.data() + written, escape.point), static_cast<uint8_t>(escape.size)});
+                        static_cast<uint8_t>(write_utf8(text_.data() + written, escape.point)),
+                        static_cast<uint8_t>(escape.size)});
     written = escapes_.back().end();
     read = at + escape.size;
   }

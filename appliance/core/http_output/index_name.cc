@@ -24,12 +24,6 @@ constexpr Letters kLetters[] = {
     {0x400, 0x40F, 0x50}, {0x410, 0x42F, 0x20}, {0x430, 0x45F},     // Cyrillic
     {0x5D0, 0x109F},      {0x3040, 0x9FFF},     {0xAC00, 0xD7A3}};  // scripts without capitals
 
-/// Requires a character of two bytes.
-void append_character(std::string& out, char32_t point) {
-  out.push_back(static_cast<char>(0xC0 | point >> 6));
-  out.push_back(static_cast<char>(0x80 | (point & 0x3F)));
-}
-
 }  // namespace
 
 std::string index_name(std::string_view value) {
@@ -43,7 +37,7 @@ std::string index_name(std::string_view value) {
     else if (letters->to_small == 0)
       out.append(value.substr(0, next.size));
     else
-      append_character(out, next.point + letters->to_small);
+      append_utf8(out, next.point + letters->to_small);
     value.remove_prefix(std::max<size_t>(next.size, 1));
   }
   if (out.find_first_of("_-+.") == 0) out.insert(out.begin(), 'x');

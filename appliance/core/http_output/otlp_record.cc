@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "base/base64.h"
+#include "base/hex.h"
 #include "base/number_text.h"
 #include "codec/event/otlp_hints.h"
 #include "codec/json/scan.h"
@@ -136,11 +137,10 @@ class MemberWriter {
   /// A collector refuses a whole request with an id of another size.
   void id(uint32_t field, ByteView value, size_t size) {
     if (value.empty()) return;
-    const ByteView hex = between_quotes(value);
-    ok_ = ok_ && hex.size() == 2 * size && std::ranges::all_of(hex, [](char c) { return hex_digit(c) >= 0; });
+    const std::string bytes = from_hex(between_quotes(value)).value_or("");
+    ok_ = ok_ && bytes.size() == size;
     protobuf::put_head(out_, field, size);
-    for (size_t at = 0; ok_ && at < hex.size(); at += 2)
-      out_.push_back(static_cast<char>(hex_digit(hex[at]) * 16 + hex_digit(hex[at + 1])));
+    if (ok_) out_.append(bytes);
   }
   void body(ByteView value) {
     JsonCursor in{value};

@@ -195,7 +195,7 @@ filter::Filter::Outcome filter_json_record(const filter::Filter& filter, filter:
 }
 
 Result<Slice> without_byte_order_mark(Slice body) {
-  if (!has_utf16_mark(body.view())) return body.view().starts_with("\xEF\xBB\xBF") ? body.sub(3) : body;
+  if (!has_utf16_mark(body.view())) return body.sub(body.size() - without_utf8_mark(body.view()).size());
   auto text = decode_text(std::string(body.view()));
   if (!text) return fail(errors::malformed, text.error().detail);
   return Slice(std::move(*text));

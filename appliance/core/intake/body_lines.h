@@ -19,10 +19,6 @@ enum class BodyFormat : uint8_t {
 /// Returns the format for the value of Content-Type.
 BodyFormat body_format(ByteView content_type);
 
-inline bool has_utf16_mark(ByteView body) {
-  return body.starts_with("\xFF\xFE") || body.starts_with("\xFE\xFF");
-}
-
 /// Returns true for a body in UTF-16 or UTF-32 that body_lines() does not convert, because it lacks the mark of UTF-16.
 bool is_wide_without_mark(ByteView body);
 

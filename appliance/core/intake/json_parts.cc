@@ -5,18 +5,6 @@
 #include "codec/json/escape.h"
 
 namespace ph::intake {
-namespace {
-
-constexpr ByteView kReplacementEscape = R"(\ufffd)";
-constexpr size_t kEscapeBytes = kReplacementEscape.size();
-constexpr unsigned kFirstHalf = 0xD800, kSecondHalf = 0xDC00;
-
-/// Returns kFirstHalf or kSecondHalf if the text begins with the escape of one.
-unsigned half_at(ByteView text) {
-  return escaped_unit(text).value_or(0) & 0xFC00U;
-}
-
-}  // namespace
 
 ByteView without_json_space(ByteView text) {
   constexpr ByteView kSpace = " \t\r\n";
@@ -60,13 +48,11 @@ std::optional<size_t> for_each_json_part(ByteView text, const std::function<bool
 std::optional<std::string> without_half_pairs(ByteView text) {
   std::optional<std::string> out;
   for (size_t at = text.find('\\'); at != ByteView::npos; at = text.find('\\', at + 2)) {
-    const unsigned half = half_at(text.substr(at));
-    if (half == kFirstHalf && half_at(text.substr(at + kEscapeBytes)) == kSecondHalf) {
-      at += kEscapeBytes;
-    } else if (half == kFirstHalf || half == kSecondHalf) {
-      if (!out) out.emplace(text);
-      out->replace(at, kEscapeBytes, kReplacementEscape);
-    }
+    const EscapedCharacter escape = escaped_character(text.substr(at));
+    if (escape.size > kUnitEscapeBytes) at += kUnitEscapeBytes;  // the second half of a pair
+    if (!escape.half_pair) continue;
+    if (!out) out.emplace(text);
+    out->replace(at, kUnitEscapeBytes, R"(\ufffd)");
   }
   return out;
 }

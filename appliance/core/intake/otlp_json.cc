@@ -10,6 +10,8 @@
 #include <protozero/pbf_writer.hpp>
 
 #include "base/base64.h"
+#include "base/hex.h"
+#include "base/saved_text.h"
 #include "core/intake/json_parts.h"
 
 namespace ph::intake {
@@ -112,11 +114,7 @@ std::optional<std::string> proto_bytes(const json::value& from, Form form) {
     std::ranges::replace(text, '/', '_');
     return security::base64url_decode(text);
   }
-  if (text.size() % 2 != 0 || std::ranges::any_of(text, [](char c) { return hex_digit(c) < 0; })) return std::nullopt;
-  std::string out;
-  for (size_t i = 0; i < text.size(); i += 2)
-    out.push_back(static_cast<char>(hex_digit(text[i]) * 16 + hex_digit(text[i + 1])));
-  return out;
+  return from_hex(text);
 }
 
 std::unexpected<Error> not_of_form(std::string_view form) {
@@ -308,7 +306,7 @@ class RequestTranslator {
 }  // namespace
 
 Result<std::string> otlp_json_to_protobuf(ByteView text, Doubles doubles) {
-  if (text.starts_with("\xEF\xBB\xBF")) text.remove_prefix(3);
+  text = without_utf8_mark(text);
   const auto repaired = without_half_pairs(text);
   if (repaired) text = *repaired;
   return RequestTranslator(text, doubles).outer_message(without_json_space(text), Proto::request, "body");

@@ -71,15 +71,12 @@ void append_number_member(std::string& out, ByteView name, uint64_t number) {
 }
 
 void append_time_member(std::string& out, ByteView name, uint64_t nanoseconds) {
-  constexpr uint64_t kOfMillisecond = 1'000'000;
+  constexpr uint64_t kOfSecond = 1'000'000'000;
   if (nanoseconds == 0) return;
-  if (nanoseconds <= INT64_MAX) {
-    begin_json_member(out, name);
-    event::append_time(out += '"', static_cast<int64_t>(nanoseconds));
-    return out.push_back('"');
-  }
-  std::string text = to_rfc3339(WallTime(std::chrono::milliseconds(nanoseconds / kOfMillisecond)));
-  append_text_member(out, name, text.insert(text.size() - 1, fmt::format("{:06}", nanoseconds % kOfMillisecond)));
+  begin_json_member(out, name);
+  append_rfc3339(out += '"', std::chrono::sys_seconds(std::chrono::seconds(nanoseconds / kOfSecond)),
+                 static_cast<uint32_t>(nanoseconds % kOfSecond), 9);
+  out.push_back('"');
 }
 
 /// Accompanies the values of one record, scope or resource.

@@ -1,16 +1,16 @@
 #include "core/migrate/toml_output.h"
 
+#include <fmt/format.h>
 #include "base/printable.h"
 
 namespace ph::migrate {
 
 std::string toml_text(std::string_view text) {
-  static constexpr char kDigits[] = "0123456789abcdef";
   std::string out = "\"";
   for (unsigned char c : text) {
     if (c == '"' || c == '\\') out.push_back('\\');
     if (c < 0x20 || c == 0x7F)
-      out.append("\\u00").append(1, kDigits[c >> 4]).append(1, kDigits[c & 15]);
+      out += fmt::format("\\u{:04x}", c);
     else
       out.push_back(static_cast<char>(c));
   }

@@ -1,5 +1,6 @@
 #include "core/security/psk.h"
 
+#include "base/hex.h"
 #include "core/security/password.h"
 #include "core/security/rows.h"
 
@@ -14,13 +15,9 @@ Result<std::string> parse_psk_key(ByteView hex) {
   if (hex.size() % 2 != 0) return fail(errors::bad_psk, "the key has an odd number of hexadecimal digits");
   if (hex.size() / 2 > kPskBytesMax)
     return fail(errors::bad_psk, "the key is longer than " + std::to_string(kPskBytesMax) + " bytes");
-  std::string out;
-  for (size_t i = 0; i < hex.size(); i += 2) {
-    const int high = hex_digit(hex[i]), low = hex_digit(hex[i + 1]);
-    if (high < 0 || low < 0) return fail(errors::bad_psk, "the key is not hexadecimal");
-    out += static_cast<char>(high << 4 | low);
-  }
-  return out;
+  auto key = from_hex(hex);
+  if (!key) return fail(errors::bad_psk, "the key is not hexadecimal");
+  return std::move(*key);
 }
 
 Result<PskKeys> parse_psk_file(ByteView text) {

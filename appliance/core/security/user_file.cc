@@ -6,6 +6,7 @@
 
 #include "base/ascii.h"
 #include "base/csv.h"
+#include "base/hex.h"
 #include "base/printable.h"
 #include "base/utf8.h"
 #include "codec/json/read.h"
@@ -24,12 +25,11 @@ Result<PasswordHash> foreign_hash(const std::string& text, const std::string& sa
   using enum PasswordHash::Scheme;
   if (text.starts_with('$')) return parse_password_hash(text);
   PasswordHash out{text.size() == 40 ? salted_sha1 : text.size() == 64 ? salted_sha256 : salted_sha512, 0, salt, {}};
-  const bool hexadecimal = std::ranges::all_of(text, [](char c) { return hex_digit(c) >= 0; });
-  if (!hexadecimal || (out.scheme == salted_sha512 && text.size() != 2 * kDigestBytes))
+  const auto digest = from_hex(text);
+  if (!digest || (out.scheme == salted_sha512 && text.size() != 2 * kDigestBytes))
     return bad_user("it begins with $7$, $6$ or $2 (bcrypt), or is SHA-1, SHA-256 or SHA-512 in hexadecimal");
   if (salt.size() > kSaltMax) return bad_user("the salt is longer than " + std::to_string(kSaltMax) + " bytes");
-  for (size_t i = 0; i < text.size(); i += 2)
-    out.digest += static_cast<char>(hex_digit(text[i]) << 4 | hex_digit(text[i + 1]));
+  out.digest = *digest;
   return out;
 }
 
@@ -140,7 +140,7 @@ Result<std::vector<ImportedUser>> parse_user_file(ByteView text) {
   auto entries = parse_password_file(text);
   if (entries) {
     for (auto& [name, hash] : *entries) PH_TRY(list.add(name, ImportedUser{name, {std::move(hash), {}, false}}));
-  } else if (begin.starts_with('[') || begin.starts_with('{')) {
+  } else if (begin.starts_with('[') || begin.starts_with('{') || begin.starts_with("//") || begin.starts_with("/*")) {
     PH_TRY(read_json(text, list));
   } else if (const auto head = csv::find_head(text, "user_id", 2)) {
     PH_TRY(read_csv(*head, list));

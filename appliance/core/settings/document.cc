@@ -167,7 +167,7 @@ class Builder {
   Builder(std::string_view text, Diagnostics& out) : text_(text), out_(out) { current_ = {&root_}; }
 
   Value build() {
-    size_t at = text_.starts_with("\xEF\xBB\xBF") ? 3 : 0;
+    size_t at = text_.size() - without_utf8_mark(text_).size();
     while (at < text_.size() && !out_.full()) {
       size_t first = text_.find_first_not_of(" \t\r", at);
       if (first == text_.npos) break;

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <array>
 
+#include <fmt/format.h>
 #include "base/ascii.h"
 #include "core/settings/suggest.h"
 
@@ -68,14 +69,11 @@ bool Field::expect(const Value& value, Value::Kind kind, std::string_view wanted
 std::string in_quotes(std::string_view text) {
   std::string out = "\"";
   for (unsigned char c : text) {
-    static constexpr char kDigits[] = "0123456789abcdef";
     if (c == '"' || c == '\\') {
       out += '\\';
       out += static_cast<char>(c);
     } else if (c < ' ' || c == 0x7F) {
-      out += "\\u00";
-      out += kDigits[c >> 4];
-      out += kDigits[c & 15];
+      out += fmt::format("\\u{:04x}", c);
     } else {
       out += static_cast<char>(c);
     }

@@ -433,7 +433,7 @@ std::optional<std::string> parse_mac(std::string_view text) {
     if (digit < 0) return std::nullopt;
     if (i == 1) first = static_cast<unsigned>(digit);
     sum += static_cast<unsigned>(digit);
-    out += "0123456789abcdef"[digit];
+    out += lower_letter(text[i]);
   }
   // Addresses with the lowest bit of the first byte set belong to groups.
   return sum == 0 || first & 1 ? std::nullopt : std::optional(out);

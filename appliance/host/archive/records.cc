@@ -5,6 +5,7 @@
 #include <span>
 
 #include "base/coding.h"
+#include "base/hex.h"
 #include "base/log.h"
 #include "base/number_text.h"
 #include "base/stored_records.h"
@@ -100,13 +101,8 @@ Result<RecordsPage> read_page(port::KeyedStore& store, std::string_view from,
 }  // namespace
 
 std::optional<std::string> key_of_hex(std::string_view text) {
-  std::string out;
-  for (size_t i = 0; i + 1 < text.size(); i += 2) {
-    const int high = hex_digit(text[i]), low = hex_digit(text[i + 1]);
-    if (high < 0 || low < 0) return std::nullopt;
-    out.push_back(static_cast<char>(high << 4 | low));
-  }
-  return text.size() % 2 == 0 && (out.empty() || is_backed_up(out)) ? std::optional(out) : std::nullopt;
+  const auto key = from_hex(text);
+  return key && (key->empty() || is_backed_up(*key)) ? key : std::nullopt;
 }
 
 Result<RecordsPage> read_records(port::KeyedStore& store, std::string_view from) {

@@ -20,7 +20,7 @@ namespace {
 std::string rows_still_valid(const std::string& earlier, const std::string& present) {
   const auto rows_of = [](const std::string& bytes) {
     std::map<std::string, std::string> rows;
-    (void)security::for_each_row(decode_text(bytes).value_or(""), kBadSettingsFile, "name", "secret",
+    (void)security::for_each_row(decode_installed_text(bytes).value_or(""), kBadSettingsFile, "name", "secret",
                                  [&](ByteView name, ByteView secret) {
                                    rows.emplace(name, secret);
                                    return Result<>();

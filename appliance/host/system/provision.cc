@@ -38,9 +38,8 @@ constexpr size_t kSmallFileMax = 256 * 1024;
 constexpr ptrdiff_t kNetworkFilesMax = 64;
 constexpr std::array<const char*, 3> kCertificateFiles = {"ca.crt", "node.crt", "node.key"};
 
-/// Windows editors begin a text with a byte order mark and end its lines with CR LF.
+/// Windows editors end the lines of a text with CR LF.
 std::string plain_text(std::string text) {
-  if (text.starts_with("\xEF\xBB\xBF")) text.erase(0, 3);
   std::erase(text, '\r');
   return text;
 }

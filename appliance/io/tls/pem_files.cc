@@ -24,7 +24,7 @@ Result<std::vector<PemBlock>> read_blocks(const std::string& path) {
   auto bytes = read_bytes(path);
   if (!bytes) return fail(tls_errors::bad_file, bytes.error().detail, bytes.error().os_error);
   if (bytes->starts_with('\x30') && !bytes->contains(kBegin)) return std::vector{PemBlock{{}, std::move(*bytes)}};
-  const auto text = decode_text(std::move(*bytes));
+  const auto text = decode_installed_text(std::move(*bytes));
   if (!text) return bad_pem(path, text.error().detail);
   std::vector<PemBlock> out;
   for (size_t at = text->find(kBegin); at != text->npos; at = text->find(kBegin, at)) {

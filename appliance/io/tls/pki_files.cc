@@ -161,7 +161,8 @@ bool same(const mbedtls_x509_buf& a, const mbedtls_x509_buf& b) {
 Result<> parse(std::string_view pem, mbed::Certificates& into) {
   mbed::initialize();
   if (pem.size() > kPkiInstallMax) return fail(pki_errors::failed, "the certificates are longer than 64 KiB");
-  PH_ASSIGN(const std::string text, decode_text(std::string(pem)));  // the parser takes PEM with its closing 0
+  PH_ASSIGN(const std::string text,
+            decode_installed_text(std::string(pem)));  // the parser takes PEM with its closing 0
   if (int code =
           mbedtls_x509_crt_parse(into.get(), reinterpret_cast<const unsigned char*>(text.c_str()), text.size() + 1))
     return fail(pki_errors::failed, code < 0 ? "no certificate (PEM): " + mbed::reason(code)

@@ -10,7 +10,9 @@
 #include <filesystem>
 #include <map>
 
+#include "base/ascii.h"
 #include "base/base64.h"
+#include "base/hex.h"
 #include "io/clock.h"
 #include "io/descriptor.h"
 #include "io/posix_files.h"
@@ -39,9 +41,7 @@ Result<> read_list(const std::string& directory, const Authority& authority, Rev
 
 /// `hex`: as of mbed::serial_text().
 std::string der_serial(const std::string& hex) {
-  std::string bytes = hex_digit(hex[0]) >= 8 ? std::string(1, '\0') : "";
-  for (size_t i = 0; i < hex.size(); i += 2) bytes += static_cast<char>(hex_digit(hex[i]) << 4 | hex_digit(hex[i + 1]));
-  return der(kDerInteger, bytes);
+  return der(kDerInteger, from_hex(hex_digit(hex[0]) >= 8 ? "00" + hex : hex).value_or(""));
 }
 
 /// mbedTLS cannot write revocation lists.
@@ -100,7 +100,7 @@ Result<std::string> parse_serial(std::string text) {
   std::erase(text, ':');
   if (text.empty() || text.size() > 42 || std::ranges::any_of(text, [](char c) { return hex_digit(c) < 0; }))
     return fail(pki_errors::bad_name, "a serial number is hexadecimal, as `openssl x509 -serial` prints it");
-  for (char& c : text) c = "0123456789abcdef"[hex_digit(c)];
+  text = ascii_lower(text);
   if (text.size() % 2 != 0) text.insert(0, "0");
   while (text.size() > 2 && text.starts_with("00")) text.erase(0, 2);
   return text;

@@ -68,8 +68,7 @@ Result<std::string> fields_text(std::string_view document) {
 }
 
 std::string rfc3339(WallTime t) {
-  std::string out = to_rfc3339(t);
-  return out.erase(out.size() - 5, 4);  // milliseconds
+  return to_rfc3339(t, 0);
 }
 
 std::optional<WallTime> parse_rfc3339(std::string_view text) {

@@ -4,20 +4,13 @@
 #include <cmath>
 #include <cstdio>
 #include <ctime>
+#include "base/json_text.h"
 
 namespace ph::broker {
 namespace {
 
 constexpr std::array<double, 3> kWindowMinutes = {1, 5, 15};
 constexpr std::array<const char*, 3> kWindowNames = {"1min", "5min", "15min"};
-
-std::string date_text(WallTime at) {
-  const std::time_t seconds = to_unix_ms(at) / 1000;
-  std::tm parts{};
-  gmtime_r(&seconds, &parts);
-  char text[40];
-  return {text, std::strftime(text, sizeof text, "%Y-%m-%dT%H:%M:%SZ", &parts)};
-}
 
 }  // namespace
 
@@ -55,7 +48,7 @@ void SysTopics::update(const session::Counters& s, Instant now, WallTime wall, c
   const std::string root = "$SYS/brokers/" + node_ + "/";
   say(root + "version", version_, publish);
   say(root + "uptime", uptime, publish);
-  say(root + "datetime", date_text(wall), publish);
+  say(root + "datetime", to_rfc3339(wall, 0), publish);
   say(root + "sysdescr", std::string("posthouse"), publish);
   const std::pair<const char*, uint64_t> figures[] = {
       {"stats/connections.count", s.connections},

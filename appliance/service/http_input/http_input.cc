@@ -7,6 +7,7 @@
 
 #include "base/ascii.h"
 #include "base/json_text.h"
+#include "base/saved_text.h"
 #include "base/utf8.h"
 #include "codec/event/category_template.h"
 #include "core/intake/body_lines.h"
@@ -49,8 +50,7 @@ std::string_view media_fault(std::string_view type, ByteView body, bool filtered
   if (media.starts_with("multipart/")) return "send the lines as the body, not as a form";
   if (!media.contains("json") && std::ranges::any_of(kBinary, [&](auto name) { return media.contains(name); }))
     return "send text, JSON or MessagePack; OpenTelemetry needs an input with the protocol otlp";
-  if (type.contains("utf-16") && !body.empty() && !intake::has_utf16_mark(body))
-    return "UTF-16 needs a byte order mark";
+  if (type.contains("utf-16") && !body.empty() && !has_utf16_mark(body)) return "UTF-16 needs a byte order mark";
   if (filtered && !is_msgpack(type) && intake::is_wide_without_mark(body))
     return "the filters cannot read this body; send UTF-8, or UTF-16 with a byte order mark";
   return {};

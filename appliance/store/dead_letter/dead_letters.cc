@@ -5,6 +5,7 @@
 #include <tuple>
 #include <utility>
 
+#include <fmt/format.h>
 #include "base/coding.h"
 #include "base/hash.h"
 #include "base/limits.h"
@@ -239,11 +240,7 @@ std::string letter_id(const port::DeadLetter& l) {
   std::string key;
   for (ByteView part : {ByteView(l.route), ByteView(l.target)}) put_sized(key, part);
   for (uint64_t n : {l.stream.value, l.first, l.last}) put_key(key, n);
-  const uint64_t hash = fnv1a(key);
-  static constexpr char kDigits[] = "0123456789abcdef";
-  std::string out;
-  for (int shift = 60; shift >= 0; shift -= 4) out += kDigits[hash >> shift & 15];
-  return out;
+  return fmt::format("{:016x}", fnv1a(key));
 }
 
 /// Returns 0 if the file cannot be read.
