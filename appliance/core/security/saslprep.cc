@@ -1,76 +1,58 @@
 #include "core/security/saslprep.h"
 
-#include <algorithm>
-#include <span>
+#include <fmt/format.h>
+#include <stringprep.h>
 
+#include <algorithm>
+#include <vector>
+
+#include "base/utf8.h"
 #include "codec/mqtt/text.h"
-#include "core/security/saslprep_tables.h"
 
 namespace ph::security {
 namespace {
 
-using saslprep_tables::Range;
+constexpr size_t kExpansionMax = 18;  // characters that normal form KC makes of one
+constexpr char32_t kZeroWidthSpace = 0x200B;
 
-bool among(std::span<const Range> ranges, uint32_t point) {
-  const auto* after = std::ranges::upper_bound(ranges, point, {}, &Range::first).base();
-  return after != ranges.data() && point <= (after - 1)->last;
+/// Returns a Stringprep_rc. stringprep_profile() would repeat its work until its buffer has grown enough, so a name of
+/// ligatures from a client that is not logged in would be prepared hundreds of times.
+int prepare(std::vector<uint32_t>& points) {
+  size_t size = points.size();
+  points.resize(size * kExpansionMax + 1);
+  const int outcome = stringprep_4i(points.data(), &size, points.size(), STRINGPREP_NO_UNASSIGNED, stringprep_saslprep);
+  points.resize(size);
+  return outcome;
 }
 
-/// The code point at the front of valid UTF-8, which goes.
-uint32_t take_point(ByteView& text) {
-  const auto first = static_cast<unsigned char>(text[0]);
-  const size_t size = first < 0x80 ? 1 : first < 0xE0 ? 2 : first < 0xF0 ? 3 : 4;
-  uint32_t point = size == 1 ? first : first & (0x7FU >> size);
-  for (size_t i = 1; i < size; ++i) point = point << 6 | (static_cast<unsigned char>(text[i]) & 0x3FU);
-  text.remove_prefix(size);
-  return point;
-}
-
-std::string shown(uint32_t point) {
-  constexpr std::string_view kDigits = "0123456789ABCDEF";
-  std::string out = "U+";
-  for (int shift = point > 0xFFFF ? 20 : 12; shift >= 0; shift -= 4) out += kDigits[point >> shift & 15];
-  return out;
-}
-
-bool letter(uint32_t point) {
-  return (point | 32) >= 'a' && (point | 32) <= 'z';
+std::string reason_of(int outcome, const std::vector<uint32_t>& points) {
+  if (outcome == STRINGPREP_BIDI_BOTH_L_AND_RAL || outcome == STRINGPREP_BIDI_LEADTRAIL_NOT_RAL)
+    return "right-to-left characters mixed with others";
+  const auto cause = std::ranges::find_if(points, [outcome](uint32_t point) {
+    std::vector<uint32_t> alone{point};
+    return prepare(alone) == outcome;
+  });
+  if (cause == points.end()) return stringprep_strerror(static_cast<Stringprep_rc>(outcome));
+  return fmt::format("{} character, U+{:04X}", outcome == STRINGPREP_CONTAINS_UNASSIGNED ? "an unknown" : "a forbidden",
+                     *cause);
 }
 
 }  // namespace
 
 Result<std::string> saslprep(ByteView text) {
-  namespace tables = saslprep_tables;
   if (!mqtt::utf8_valid(text)) return fail(errors::not_prepared, "no UTF-8");
-  std::string out;
-  bool right_to_left = false, left_to_right = false, first_is_right = false, last_is_right = false;
-  while (!text.empty()) {
-    ByteView before = text;
-    const uint32_t point = take_point(text);
-    const ByteView bytes = before.substr(0, before.size() - text.size());
-    if (point >= 0x80 && among(tables::kNothing, point)) continue;
-    if (point < 0x20 || point == 0x7F) return fail(errors::not_prepared, "a control character, " + shown(point));
-    const bool space = point >= 0x80 && among(tables::kSpaces, point);
-    if (point >= 0x80 && !space) {
-      if (among(tables::kProhibited, point))
-        return fail(errors::not_prepared, "a forbidden character, " + shown(point));
-      if (among(tables::kUnassigned, point)) return fail(errors::not_prepared, "an unknown character, " + shown(point));
-      if (among(tables::kUnstable, point))
-        return fail(errors::not_prepared, "a character that is not in normal form KC, " + shown(point));
-    }
-    const bool right = point >= 0x80 && !space && among(tables::kRightToLeft, point);
-    right_to_left = right_to_left || right;
-    left_to_right = left_to_right || letter(point) || (point >= 0x80 && among(tables::kLeftToRight, point));
-    if (out.empty()) first_is_right = right;
-    last_is_right = right;
-    if (space)
-      out += ' ';
-    else
-      out += bytes;
+  std::vector<uint32_t> points;
+  for (Character next; !text.empty(); text.remove_prefix(next.size)) {
+    next = first_character(text);
+    // RFC 4013 maps this one both to nothing and to a space. libidn takes the space, but stored keys were made without.
+    if (next.point != kZeroWidthSpace) points.push_back(next.point);
   }
-  if (out.empty()) return fail(errors::not_prepared, "nothing is left of it");
-  if (right_to_left && (left_to_right || !first_is_right || !last_is_right))
-    return fail(errors::not_prepared, "right-to-left characters mixed with others");
+  std::vector<uint32_t> prepared = points;
+  if (const int outcome = prepare(prepared); outcome != STRINGPREP_OK)
+    return fail(errors::not_prepared, reason_of(outcome, points));
+  if (prepared.empty()) return fail(errors::not_prepared, "nothing is left of it");
+  std::string out;
+  for (const uint32_t point : prepared) append_utf8(out, point);
   return out;
 }
 

@@ -21,7 +21,8 @@ constexpr size_t kFakeSaltBytes = 16;
 std::unique_ptr<ScramExchange> begin(const port::Crypto& crypto, const security::Policy& policy, ByteView message,
                                      const std::string& secret) {
   auto first = security::parse_scram_first(message);
-  if (!first) return nullptr;
+  // The time to sort combining marks grows with the square of their number.
+  if (!first || first->username.size() > security::kUsernameMax) return nullptr;
   auto prepared = security::saslprep(first->username);
   if (!prepared) return nullptr;
   first->username = std::move(*prepared);
