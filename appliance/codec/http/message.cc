@@ -57,9 +57,16 @@ std::string to_text(const Request& request, ByteView host) {
   return head_text(request, host, request.body.size()) + request.body;
 }
 
+std::string without_zone(ByteView host) {
+  std::string out(host);
+  if (const size_t zone = out.find('%'); zone != out.npos) out.erase(zone, out.find(']') - zone);
+  return out;
+}
+
 std::string head_text(const Request& request, ByteView host, size_t length) {
   std::string out = fmt::format("{} {} HTTP/1.1\r\n", request.method, request.target);
-  if (request.fields.count("Host") == 0) out += fmt::format("Host: {}\r\n", host);  // a signed request has its own
+  if (request.fields.count("Host") == 0)  // a signed request has its own
+    out += fmt::format("Host: {}\r\n", without_zone(host));
   out += request.keep_alive ? "Connection: keep-alive\r\n" : "Connection: close\r\n";
   append_fields(out, request.fields);
   if (length > 0 || request.method != "GET") out += fmt::format("Content-Length: {}\r\n", length);

@@ -61,6 +61,9 @@ std::string_view reason_phrase(int status);
 std::string to_text(const Request& request, ByteView host);
 /// Returns the part of that text before a body of `length` bytes.
 std::string head_text(const Request& request, ByteView host, size_t length);
+/// Returns "[fe80::1]:80" for "[fe80::1%eth0]:80". The interface means nothing to the server, and some refuse it in
+/// Host.
+std::string without_zone(ByteView host);
 
 /// Returns the head of a response as text. Adds Connection, and Content-Length or chunked transfer coding.
 /// `length`: bytes of the body; nullopt: the body follows in chunks, or in HTTP/1.0 ends with the connection. Status

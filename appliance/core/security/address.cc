@@ -1,5 +1,8 @@
 #include "core/security/address.h"
 
+#include <arpa/inet.h>
+#include <fmt/format.h>
+#include <fmt/ranges.h>
 #include <algorithm>
 #include <charconv>
 
@@ -18,51 +21,6 @@ std::optional<unsigned> parse_decimal(ByteView text, unsigned max) {
   return value <= max ? std::optional(value) : std::nullopt;
 }
 
-bool parse_v4(ByteView text, uint8_t* out) {
-  size_t part = 0;
-  unsigned value = 0, digits = 0;
-  for (const char c : text) {
-    if (c == '.') {
-      if (digits == 0 || ++part == 4) return false;
-      value = digits = 0;
-      continue;
-    }
-    if (c < '0' || c > '9' || (digits++ > 0 && value == 0)) return false;
-    value = value * 10 + static_cast<unsigned>(c - '0');
-    if (value > 255) return false;
-    out[part] = static_cast<uint8_t>(value);
-  }
-  return part == 3 && digits > 0;
-}
-
-/// Groups of a part of an IPv6 address without "::", an IPv4 address as last one. Appends at most 16 bytes.
-bool parse_groups(ByteView text, std::string& out) {
-  while (!text.empty()) {
-    const size_t colon = text.find(':');
-    const ByteView group = text.substr(0, colon);
-    if (colon == text.npos && group.find('.') != group.npos) {
-      uint8_t raw[4];
-      if (!parse_v4(group, raw)) return false;
-      out.append(reinterpret_cast<const char*>(raw), 4);
-      return out.size() <= 16;
-    }
-    if (group.empty() || group.size() > 4) return false;
-    unsigned value = 0;
-    for (char c : group) {
-      const int digit = hex_digit(c);
-      if (digit < 0) return false;
-      value = value << 4 | static_cast<unsigned>(digit);
-    }
-    out.push_back(static_cast<char>(value >> 8));
-    out.push_back(static_cast<char>(value & 0xFF));
-    if (out.size() > 16) return false;
-    if (colon == text.npos) return true;
-    text.remove_prefix(colon + 1);
-    if (text.empty()) return false;  // ends in ':'
-  }
-  return true;
-}
-
 }  // namespace
 
 bool Address::is_v4() const {
@@ -75,7 +33,6 @@ bool Address::is_loopback() const {
 }
 
 std::string Address::to_string() const {
-  std::string out;
   if (is_v4()) {
     char text[16];
     char* end = text;
@@ -85,34 +42,18 @@ std::string Address::to_string() const {
     }
     return {text, end - 1};
   }
-  static constexpr char kDigits[] = "0123456789abcdef";
-  for (size_t i = 0; i < 16; i += 2) {
-    if (i) out += ':';
-    bool any = false;
-    for (int shift = 12; shift >= 0; shift -= 4) {
-      const unsigned digit = (static_cast<unsigned>(bytes[i]) << 8 | bytes[i + 1]) >> shift & 0xF;
-      any = any || digit || shift == 0;
-      if (any) out += kDigits[digit];
-    }
-  }
-  return out;
+  std::array<unsigned, 8> groups{};
+  for (size_t i = 0; i < groups.size(); ++i) groups[i] = unsigned{bytes[2 * i]} << 8 | bytes[2 * i + 1];
+  return fmt::format("{:x}", fmt::join(groups, ":"));  // not inet_ntop(): stored bans have this form
 }
 
 std::optional<Address> parse_address(ByteView text) {
+  const bool v6 = text.contains(':');
+  const std::string number(v6 ? text.substr(0, text.find('%')) : text);
   Address out;
-  if (text.find(':') == text.npos) {
-    std::copy(kMapped.begin(), kMapped.end(), out.bytes.begin());
-    return parse_v4(text, out.bytes.data() + 12) ? std::optional(out) : std::nullopt;
-  }
-  text = text.substr(0, text.find('%'));
-  std::string head, tail;
-  const size_t gap = text.find("::");
-  if (!parse_groups(text.substr(0, gap), head)) return std::nullopt;
-  if (gap != text.npos && !parse_groups(text.substr(gap + 2), tail)) return std::nullopt;
-  const size_t have = head.size() + tail.size();
-  if (gap == text.npos ? have != 16 : have > 14) return std::nullopt;
-  std::copy(head.begin(), head.end(), out.bytes.begin());
-  std::copy(tail.begin(), tail.end(), out.bytes.end() - static_cast<std::ptrdiff_t>(tail.size()));
+  std::ranges::copy(kMapped, out.bytes.begin());
+  uint8_t* const to = out.bytes.data() + (v6 ? 0 : kMapped.size());
+  if (number.contains('\0') || ::inet_pton(v6 ? AF_INET6 : AF_INET, number.c_str(), to) != 1) return std::nullopt;
   return out;
 }
 

@@ -3,15 +3,17 @@
 #include <algorithm>
 #include <charconv>
 
+#include "base/ascii.h"
 #include "core/security/address.h"
 
 namespace ph::settings {
 namespace {
 
-bool host_char(char c, bool six) {
-  const bool digit = c >= '0' && c <= '9';
-  if (six) return digit || (c >= 'a' && c <= 'f') || (c >= 'A' && c <= 'F') || c == ':' || c == '.' || c == '%';
-  return digit || (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || c == '-' || c == '.' || c == '_';
+constexpr std::string_view kNamePunctuation = "-._";
+
+/// Returns "%eth0" for "fe80::1%eth0".
+std::string_view zone_of(std::string_view host) {
+  return host.substr(std::min(host.find('%'), host.size()));
 }
 
 /// Returns true for a name of RFC 1123, also with '_', which many networks use, and for an IPv4 address. If the last
@@ -28,35 +30,17 @@ bool host_valid(std::string_view host) {
   return !last_numeric || security::parse_address(host);
 }
 
-/// Returns true for "127.x.y.z", but not for names like 127.example.com.
-bool is_loopback_v4(std::string_view host) {
-  if (!host.starts_with("127.")) return false;
-  int dots = 0, digits = 0;
-  for (char c : host) {
-    if (c == '.') {
-      if (digits == 0) return false;
-      ++dots;
-      digits = 0;
-    } else if (c >= '0' && c <= '9') {
-      if (++digits > 3) return false;
-    } else {
-      return false;
-    }
-  }
-  return dots == 3 && digits > 0;
-}
-
 }  // namespace
 
 bool HostPort::is_loopback() const {
-  return host == "localhost" || host == "::1" || is_loopback_v4(host);
+  return host == "localhost" || host == "::1" || (host.starts_with("127.") && security::parse_address(host));
 }
 
 bool HostPort::excludes(const HostPort& other) const {
   if (port != other.port) return false;
   if (host == other.host) return true;
   const auto mine = security::parse_address(host), theirs = security::parse_address(other.host);
-  if (mine && theirs && *mine == *theirs) return true;
+  if (mine && theirs && *mine == *theirs) return zone_of(host) == zone_of(other.host);
   // A socket on the IPv6 wildcard address also accepts IPv4 (io/listener.cc).
   auto every = [](const HostPort& at, const std::optional<security::Address>& address) {
     return at.host.empty() || (address && *address == security::Address{});
@@ -92,8 +76,10 @@ std::expected<HostPort, std::string> parse_host_port(std::string_view text, bool
     if (out.host.empty() && !to_listen) return std::unexpected(shown + " has no host");
   }
   if (out.host.size() > 253) return std::unexpected(shown + ": the host is too long");
-  for (char c : out.host)
-    if (!host_char(c, six)) return std::unexpected(shown + " is not a host and a port");
+  if (!six && !out.host.empty() && !is_word(out.host, kNamePunctuation))
+    return std::unexpected(shown + " is not a host and a port");
+  if (const std::string_view zone = zone_of(out.host); !zone.empty() && !is_word(zone.substr(1), kNamePunctuation))
+    return std::unexpected(shown + ": the name or number of an interface must follow the '%'");
   if (six ? !security::parse_address(out.host) : !host_valid(out.host))
     return std::unexpected(shown + ": " + (six ? "that is no IPv6 address" : "no host can be called that"));
   const auto [end, status] = std::from_chars(port.data(), port.data() + port.size(), out.port);

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/ascii.h"
 #include "core/settings/address.h"
 
 namespace ph::settings {
@@ -36,6 +37,9 @@ std::expected<ServerUrl, std::string> parse_server_url(std::string_view text,
   const size_t slash = std::min(rest.find_first_of("/?"), rest.size());
   ServerUrl out{std::string(scheme), std::string(rest.substr(0, slash)), std::string(rest.substr(slash))};
   if (!out.path.starts_with('/')) out.path.insert(0, "/");
+  // RFC 6874 writes the '%' before an interface as "%25". A zone of digits is the number of an interface.
+  if (const size_t zone = out.address.find("%25"); zone != out.address.npos && is_letter(out.address[zone + 3]))
+    out.address.erase(zone + 1, 2);
   const size_t bracket = out.address.rfind(']');
   if (out.address.find(':', bracket == out.address.npos ? 0 : bracket) == out.address.npos)
     out.address.append(":").append(usual_port(scheme));

@@ -42,10 +42,13 @@ TEST(Suggest, counts_edits_and_swaps) {
 TEST(HostPort, reads_addresses_and_knows_loopback) {
   EXPECT_EQ(*parse_host_port("a-1.example:3706", false), (HostPort{"a-1.example", 3706}));
   EXPECT_EQ(*parse_host_port("[::1]:1", false), (HostPort{"::1", 1}));
+  EXPECT_EQ(*parse_host_port("[fe80::1%eth0.5]:3706", false), (HostPort{"fe80::1%eth0.5", 3706}));
+  EXPECT_FALSE((HostPort{"fe80::1%eth0", 1}.excludes({"fe80::1%eth1", 1})));
+  EXPECT_TRUE((HostPort{"fe80::1%eth0", 1}.excludes({"fe80:0::1%eth0", 1})));
   EXPECT_EQ(parse_host_port(":0", true)->host, "");
   EXPECT_EQ(parse_host_port("*:5", true)->host, "");
-  for (const char* bad :
-       {"", ":", "a", "a:", "a:x", "a:70000", "a:0", ":1", "a b:1", "[::1]", "[a]:1", "::1:1", "a:1 "})
+  for (const char* bad : {"", ":", "a", "a:", "a:x", "a:70000", "a:0", ":1", "a b:1", "[::1]", "[a]:1", "::1:1", "a:1 ",
+                          "[::1%]:1", "[::1%a b]:1", "a%b:1"})
     EXPECT_FALSE(parse_host_port(bad, false)) << bad;
   EXPECT_TRUE((HostPort{"127.4.5.6", 1}.is_loopback()));
   EXPECT_TRUE((HostPort{"localhost", 1}.is_loopback()));

@@ -377,7 +377,8 @@ bool any_name(const mbedtls_x509_crt* certificate, int kind, Wanted wanted) {
 std::optional<std::string> address_bytes(const std::string& text) {
   char bytes[sizeof(in6_addr)];
   if (::inet_pton(AF_INET, text.c_str(), bytes) == 1) return std::string(bytes, sizeof(in_addr));
-  if (::inet_pton(AF_INET6, text.c_str(), bytes) == 1) return std::string(bytes, sizeof(in6_addr));
+  const std::string without_zone = text.substr(0, text.find('%'));  // a certificate cannot name the interface
+  if (::inet_pton(AF_INET6, without_zone.c_str(), bytes) == 1) return std::string(bytes, sizeof(in6_addr));
   return std::nullopt;
 }
 

@@ -219,7 +219,8 @@ Result<std::string> der_alternative_names(const PkiRequest& request) {
 }
 
 Result<> check_common_name(const std::string& name) {
-  if (is_file_name(name) || (mbed::address_bytes(name) && name.size() <= kCommonNameMax)) return {};
+  if (is_file_name(name) || (mbed::address_bytes(name) && !name.contains('%') && name.size() <= kCommonNameMax))
+    return {};
   return fail(pki_errors::bad_name, "\"" + name + "\": letters, digits, '.', '-' and '_', at most " +
                                         std::to_string(kCommonNameMax) + ", and not \"ca\"");
 }

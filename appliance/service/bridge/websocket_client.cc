@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "base/base64.h"
+#include "codec/http/message.h"
 #include "codec/http/parser.h"
 
 namespace ph::relay {
@@ -41,7 +42,7 @@ WebSocketClient::~WebSocketClient() {
 }
 
 void WebSocketClient::on_open(port::Connection&) {
-  const std::string host = target_.endpoint.to_string();
+  const std::string host = http::without_zone(target_.endpoint.to_string());
   inner_->send_copy("GET " + target_.path + " HTTP/1.1\r\nHost: " + host +
                     "\r\nUpgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Key: " + key_ +
                     "\r\nSec-WebSocket-Version: 13\r\nSec-WebSocket-Protocol: mqtt\r\n\r\n");

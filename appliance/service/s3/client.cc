@@ -43,7 +43,7 @@ std::string encoded_path(ByteView path) {
 
 /// Proxies remove the usual port from the field Host, which would break the signature.
 std::string host_field(const http::Destination& to) {
-  const std::string address = to.endpoint.to_string();
+  const std::string address = http::without_zone(to.endpoint.to_string());
   return to.endpoint.port == (to.tls ? 443 : 80) ? address.substr(0, address.rfind(':')) : address;
 }
 
@@ -112,7 +112,7 @@ void Client::add_headers(Call& call) const {
 
 http::Request Client::signed_request(Call& call, const http::Destination& to, const Credentials& as) const {
   const auto hash = [this](ByteView bytes) { return to_hex(crypto_.digest(port::Hash::sha256, bytes)); };
-  std::string time = to_rfc3339(loop_.wall_now()).substr(0, 19) + "Z";
+  std::string time = to_rfc3339(loop_.wall_now(), 0);
   std::erase_if(time, [](char c) { return c == '-' || c == ':'; });
   const std::string& body_hash = call.fields["x-amz-content-sha256"] = hash(call.body.view());
   call.fields["host"] = host_field(to);
