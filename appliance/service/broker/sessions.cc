@@ -214,7 +214,9 @@ void Sessions::schedule(Client& client) {
   unschedule(client);
   session::Session& session = *client.session;
   follow_setting(session);
-  offer_for_eviction(context_, client, evicts_messages());
+  const bool with_messages = evicts_messages();
+  if (!with_messages) withholds_offers_ = true;  // `finalize` can come before the first tick()
+  offer_for_eviction(context_, client, with_messages);
   client.due = client.will.due;
   const auto ends_at = session.ends_at();
   if (ends_at && (!client.due || *ends_at < *client.due)) client.due = ends_at;
