@@ -4,6 +4,7 @@
 #include <unistd.h>
 
 #include <CLI/CLI.hpp>
+#include <algorithm>
 #include <memory>
 
 #include "base/counted.h"
@@ -137,7 +138,10 @@ int finalize_upgrade(const UpgradeOptions& o) {
 
 host::HelperAnswer check_rollback_of(const std::string& config, const std::string& version) {
   // A mistyped version or directory must not get the answer "possible".
-  if (!parse_data_level(version))
+  // A text such as "0.4" sorts below each level, and would be answered like an older release.
+  const bool has_form =
+      std::ranges::count(version, '.') == 2 && version.find_first_not_of("0123456789.") == version.npos;
+  if (!has_form || !parse_data_level(version))
     return host::refusal(kInvalid, "VERSION: '" + printable(version) +
                                        "' is no release known to this program; write it like " +
                                        std::string(level_name(kPreviousLevel)));
