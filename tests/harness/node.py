@@ -215,8 +215,8 @@ class Node:
         """Brings the node to rest: it completes the work that waits for a timer, such as a shared sync and its
         acknowledgements (docs/flush.md). Events stay in their queues, so its peers may be down.
 
-        Returns False if the node cannot come to rest: it is frozen or not ready, its disk hangs or is full, or it is a release
-        without this request. A test may still kill such a node, so that is no failure, but the test's output has the cause."""
+        Returns False if the node cannot come to rest: it is frozen or not ready, or its disk hangs or is full. A test may
+        still kill such a node, so that is no failure, but the test's output has the cause."""
         if self.frozen:
             return False
         body = {"upkeep_only": True, "timeout_seconds": math.ceil(patience(REST_SECONDS))}
@@ -313,14 +313,13 @@ class Node:
         return any(row["queued"] or row["unread_bytes"] for row in self.status()["routes"])
 
     def flush(self, seconds=5):
-        """Does what `posthouse flush` does. Returns False if events still wait, or the node is not reachable. Releases before
-        0.4.0 lack the route; it then returns True, and the caller's own check decides."""
+        """Does what `posthouse flush` does. Returns False if events still wait, or the node is not reachable."""
         try:
             answer = self.request("POST", "/flush", {"timeout_seconds": math.ceil(patience(seconds))}, seconds + 10)
         except (OSError, http.client.HTTPException):
             return False
-        assert answer.status in (200, 404), f"flush at {self.name}: {answer}"
-        return answer.status == 404 or answer.document["ok"]
+        assert answer.status == 200, f"flush at {self.name}: {answer}"
+        return answer.document["ok"]
 
     def wait_idle(self, seconds=30, flush=True):
         """Waits until nothing waits here. Without the flush, a node looks idle before it has noticed its work. A test which

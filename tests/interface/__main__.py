@@ -2,7 +2,7 @@
 
   list PROGRAM SOURCES            prints the listing
   verify PROGRAM SOURCES LISTING  fails unless LISTING is the listing of the program
-  compare LISTING                 fails if an entry of a release is missing or changed in LISTING
+  compare LISTING                 fails if an entry of the previous release is missing or changed in LISTING
 
 Exit code 3: a node has missed a deadline, so there is no listing.
 """

@@ -6,8 +6,6 @@ from harness import s3
 
 
 def add(probe):
-    if not probe.has("events read: flag --bucket"):
-        return
     bucket = s3.Bucket(probe.net)
     bucket.start()
     try:

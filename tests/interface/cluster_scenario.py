@@ -19,7 +19,7 @@ def make_core(probe, name):
         upstreams={"gone": [address()]}, routes=[{"name": "waits", "topics": ["waits/#"], "to": ["gone"]}],  # for an alarm
         cluster={"role": "core", "replicas": 1, "bind": address(), "messages_bind": address(),
                  "store": {"bind": address(), "heartbeat_interval": "250ms", "election_timeout": "2s"},
-                 "peer_timeout": "30s" if probe.has_key("cluster.peer_timeout") else None})
+                 "peer_timeout": "30s"})
 
 
 def complete(status):
@@ -55,8 +55,6 @@ def add_evacuation(probe, a):
 
 
 def add(probe):
-    if not probe.has("cluster init"):
-        return
     probe.run("pki", "init", probe.folder / "cluster-pki")
     a, b = (make_core(probe, name).start() for name in "ab")
     probe.verb(a.config_path, "cluster init")
@@ -67,7 +65,7 @@ def add(probe):
         probe.wait_status(node, complete)
     add_configuration(probe, a)
     with mqtt_scenario.sessions(b):
-        probe.wait_status(a, complete)
+        probe.wait_status(a, lambda status: complete(status) and status["balances"])
         for verb in ("status", "cluster status", "clients list", "alarms list"):
             probe.verb(a.config_path, verb, case=CASE)
         for path in LISTS:

@@ -32,7 +32,7 @@ def start(probe):
     """Returns an edge with an alarm, waiting events and dead letters, and a receiver with a gap."""
     net = probe.net
     far = net.receiver("far", categories_max=1, lsd=f"127.0.0.1:{net.ports.take()}")
-    api = {"bind": f"127.0.0.1:{net.ports.take()}"} if probe.has_key("api.bind") else {}
+    api = {"bind": f"127.0.0.1:{net.ports.take()}"}
     edge = net.node("edge", agent={"rotate_age": "1s"}, listener=True, api=api,
                     broker={"sys_interval": "1s", "workers": 1, "authz": {"default_rules": False}},
                     upstreams={"next": [far.link], "gone": [f"127.0.0.1:{net.ports.take()}"],
@@ -86,8 +86,7 @@ def add_running(probe, edge, far):
     config = edge.config_path
     for verb in ("status", "audit", "alarms list", "upstream list", "config show", "log level", "cluster status"):
         probe.verb(config, verb)
-    if probe.has("route explain: takes 0 arguments"):
-        probe.verb(config, "route explain")
+    probe.verb(config, "route explain")
     probe.verb(config, "top", "--once")
     probe.verb(config, "status", "--check", case="check, alarm")
     probe.verb(far.config_path, "status", case="receiver")

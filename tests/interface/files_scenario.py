@@ -46,8 +46,6 @@ def add_migrations(probe):
 
 
 def add_revisions(probe):
-    if not probe.has("config apply"):
-        return
     config = probe.service_config
     config.parent.mkdir()
     tables = {"node": {"name": "gw", "data_dir": config.parent / "data"}, "api": {"socket": config.parent / "api.sock"},
@@ -65,12 +63,11 @@ def add_revisions(probe):
     probe.verb(config, "backup", "backup.tar")
     probe.verb(config, "restore", "backup.tar", "--no-confirm")
     probe.verb(config, "restore", config, "--no-confirm", case="invalid")
-    if probe.has("events read"):  # from 0.2.0 on
-        probe.run("config", "apply", "--no-confirm", "-c", config, given=changed)
-        probe.run("restore", "backup.tar", "--no-confirm", "-c", config)
-        *_, applied, restored = json.loads(probe.run("config", "history", "--json", "-c", config).stdout)["data"]
-        assert restored["current"] and applied["origin"] == "apply", (applied, restored)
-        probe.listing.add("run config history (after a restore): origin", restored["origin"])
+    probe.run("config", "apply", "--no-confirm", "-c", config, given=changed)
+    probe.run("restore", "backup.tar", "--no-confirm", "-c", config)
+    *_, applied, restored = json.loads(probe.run("config", "history", "--json", "-c", config).stdout)["data"]
+    assert restored["current"] and applied["origin"] == "apply", (applied, restored)
+    probe.listing.add("run config history (after a restore): origin", restored["origin"])
     probe.service.end()
 
 

@@ -44,8 +44,6 @@ def add_list(probe, manager):
 
 def add_actions(probe, shops, gateway):
     """Requires that the agent runs. It reads the new rights at its next poll."""
-    if not probe.has("fleet fetch"):
-        return
     manager, config = shops.manager, shops.manager.config_path
     probe.verb(config, "fleet fetch", "shop-1", "log", case="no right")
     gateway.tables["fleet"]["allow"] += ["diagnose", "actions"]
@@ -76,19 +74,16 @@ def add_rollout(probe, shops, gateway):
     probe.verb(config, "fleet status", "shops", case="group")
     for path in ("fleet/rollouts", "fleet/rollouts/shops/gateways"):
         probe.request(manager, "GET", path)
-    if probe.has("fleet rollback"):
-        shops.roll_out([gateway], site="next")
-        probe.verb(config, "fleet diff", "shops")
-        for path in ("fleet/rollouts/shops/diff", "fleet/rollouts/shops/good_plans"):
-            probe.request(manager, "GET", path)
-        probe.verb(config, "fleet rollback", "shops", "--key", shops.folder / "plan.key")
+    shops.roll_out([gateway], site="next")
+    probe.verb(config, "fleet diff", "shops")
+    for path in ("fleet/rollouts/shops/diff", "fleet/rollouts/shops/good_plans"):
+        probe.request(manager, "GET", path)
+    probe.verb(config, "fleet rollback", "shops", "--key", shops.folder / "plan.key")
     probe.verb(config, "fleet withdraw", "shops")
 
 
 def add_setup(probe, shops):
     """Another manager, whose restore forgets a gateway."""
-    if not probe.has("fleet setup"):
-        return
     net = shops.net
     shops.manager = manager = net.receiver("ams").start()
     probe.verb(manager.config_path, "fleet setup", net.folder / "keys", "--names", "shop-*", "--address", manager.link)
@@ -104,8 +99,6 @@ def add_setup(probe, shops):
 
 
 def add(probe):
-    if not probe.has("fleet"):
-        return
     net = Net(probe.program, probe.folder / "fleet", probe.net.random)  # the cluster has an authority of the same name
     net.ports, net.nodes = probe.net.ports, probe.net.nodes
     shops = managed.Fleet(net)

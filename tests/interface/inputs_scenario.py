@@ -58,8 +58,7 @@ def add_consumers(probe, node):
     probe.verb(config, "events confirm", "http", position, "--consumer", "billing")
     probe.verb(config, "events confirm", "otlp", position, "--consumer", "billing", case="other category")
     probe.request(node, "PUT", "events/http/consumers/billing", {"position": position})
-    if probe.has("events release"):
-        probe.request(node, "GET", "events/http?consumer=billing&lease=run&lease_time=1h")
+    probe.request(node, "GET", "events/http?consumer=billing&lease=run&lease_time=1h")
     probe.verb(config, "events read", "http", "--consumer", "billing", "--wait", "0s", case="leased")
     probe.listing.add("http GET /api/v5/events/http?consumer=billing (consumer runs): status",
                       probe.send(node, "GET", "/api/v5/events/http?consumer=billing")[0].status)
@@ -103,8 +102,6 @@ def add_plain_line(probe, node):
 
 
 def add(probe):
-    if not probe.has("events read"):
-        return
     with contextlib.ExitStack() as servers:
         cluster = kafka.Cluster()
         servers.callback(cluster.end)

@@ -32,10 +32,7 @@ def add_sys_topics(probe, node):
 
 
 def add_alarm_topics(probe, edge, far):
-    """Stops and starts the receiver. A program without the verb `alarms` publishes no alarms."""
-    if not probe.has("alarms"):
-        return
-
+    """Stops and starts the receiver."""
     def add_next(change):
         topic, payload = next_message(client)
         if found := topic.endswith(change) and "upstream_unreachable" in payload:

@@ -47,9 +47,6 @@ class Probe:
     def has(self, verb):
         return f"verb {verb}" in self.listing
 
-    def has_key(self, key):
-        return f"key {key}: default" in self.listing
-
     def run(self, *words, given=""):
         return subprocess.run([self.program, *map(str, words)], input=given, capture_output=True, text=True, cwd=self.folder,
                               timeout=patience(SECONDS))
