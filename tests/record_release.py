@@ -1,8 +1,8 @@
-"""Renews the recordings of the named releases, or of all, in tests/golden/previous:
+"""Writes the recordings of the last release of tests/golden/previous/releases.toml:
 
-    python3 tests/record_release.py [NAME...]
+    python3 tests/record_release.py
 
-It needs the targets posthouse and fixed_identity of the development build. previous.py provides the programs."""
+It needs the targets posthouse and fixed_identity of the development build. previous.py provides its program."""
 import contextlib
 import pathlib
 import shutil
@@ -30,49 +30,57 @@ def temporary_net(program):
         yield net
 
 
-def record(release, folder):
-    assert binary(), "posthouse is not built"
-    current = binary().absolute()
-    program = release.program(current)
-    if release.version:
-        keys = formats.keys_in(subprocess.check_output([program, "config", "reference"], text=True))
-        (folder / "keys.txt").write_text("".join(f"{key} {values}\n" for key, values in keys.items()))
-    with temporary_net(current) as net, recorded_site.site(net, release.lacks) as site:
+def record(current, program, folder):
+    keys = formats.keys_in(subprocess.check_output([program, "config", "reference"], text=True))
+    (folder / "keys.txt").write_text("".join(f"{key} {values}\n" for key, values in keys.items()))
+    with temporary_net(current) as net, recorded_site.site(net) as site:
         site.fill(program)
         site.save(folder)
-    if "cluster" not in release.lacks:
-        for part in (recorded_cluster.record_peers, recorded_cluster.record_cores, recorded_cluster.record_frames):
-            with previous.clock_at(time.time() - CLUSTER_AGE), temporary_net(program) as net:
-                part(net, program, folder)
-    if "spool_copies" not in release.lacks:
+    (folder / "cluster").mkdir()
+    for part in (recorded_cluster.record_peers, recorded_cluster.record_cores, recorded_cluster.record_frames,
+                 recorded_cluster.record_copies):
         with previous.clock_at(time.time() - CLUSTER_AGE), temporary_net(program) as net:
-            recorded_cluster.record_copies(net, program, folder)
-    if "pipeline" not in release.lacks:
+            part(net, program, folder / "cluster")
+    with temporary_net(current) as net:
+        recorded_pipeline.record(net, program, folder, at=time.time() - CLUSTER_AGE)
+    with temporary_net(program) as net:
+        recorded_kafka.record(net, folder)
+    with temporary_net(program) as net:
+        recorded_fleet.record(net, folder, at=time.time() - CLUSTER_AGE)
+    for name in recorded_backlogs.BACKLOGS:
         with temporary_net(current) as net:
-            recorded_pipeline.record(net, program, folder, at=time.time() - CLUSTER_AGE)
-    if "kafka" not in release.lacks:
-        with temporary_net(program) as net:
-            recorded_kafka.record(net, folder)
-    if "fleet" not in release.lacks:
-        with temporary_net(program) as net:
-            recorded_fleet.record(net, folder, at=time.time() - CLUSTER_AGE)
-    for name in () if "backlogs" in release.lacks else recorded_backlogs.BACKLOGS:
-        with temporary_net(program) as net:
-            recorded_backlogs.record(net, name, folder / "backlogs", at=time.time() - CLUSTER_AGE)
+            recorded_backlogs.record(net, program, name, folder, at=time.time() - CLUSTER_AGE)
 
 
-def main(names):
-    releases = {release.name: release for release in previous.RELEASES}
-    if unknown := set(names) - set(releases):
-        sys.exit(f"{previous.RECORDINGS / 'releases.toml'} has no release {', '.join(sorted(unknown))}")
-    for name in names or releases:
-        with tempfile.TemporaryDirectory() as folder:  # a failure leaves the present recordings
-            record(releases[name], pathlib.Path(folder))
-            previous.check_publishable(pathlib.Path(folder))
-            shutil.rmtree(releases[name].recordings, ignore_errors=True)
-            shutil.copytree(folder, releases[name].recordings, copy_function=shutil.copyfile)
-        print(f"recorded {releases[name].recordings.relative_to(previous.TREE)}")
+def add_to(earlier, current, program, folder):
+    """Records the directories of an earlier release after `program` has run on them, without finalizing."""
+    (folder / "cluster").mkdir(parents=True)
+    with temporary_net(current) as net, recorded_site.site(net) as site:
+        site.load(earlier.recordings)
+        assert site.add(program)["data_level"] == earlier.version
+        site.save(folder)
+    with temporary_net(current) as net:
+        recorded_pipeline.add(net, program, earlier.recordings, folder)
+    with previous.clock_at(time.time() - CLUSTER_AGE), temporary_net(program) as net:
+        recorded_cluster.add_to_peers(net, program, earlier.recordings / "cluster", folder / "cluster")
+
+
+def main():
+    assert binary(), "posthouse is not built"
+    release, current = previous.LAST, binary().absolute()
+    program = release.program(current)
+    with tempfile.TemporaryDirectory() as name:  # a failure leaves the present recordings
+        folder = pathlib.Path(name)
+        record(current, program, folder)
+        for version in release.continues:
+            add_to(previous.BY_VERSION[version], current, program, folder / previous.continued(release, version).recordings.name)
+        previous.check_publishable(folder)
+        shutil.rmtree(release.recordings, ignore_errors=True)
+        shutil.copytree(folder, release.recordings, copy_function=shutil.copyfile)
+    print(f"recorded {release.recordings.relative_to(previous.TREE)}")
 
 
 if __name__ == "__main__":
-    main(sys.argv[1:])
+    if sys.argv[1:]:
+        sys.exit(__doc__)
+    main()

@@ -15,7 +15,7 @@ class Hook:
             protocol_version = "HTTP/1.1"
 
             def do_POST(self):
-                body = self.rfile.read(int(self.headers["Content-Length"]))
+                body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
                 request = types.SimpleNamespace(path=self.path, headers=self.headers, body=body)
                 hook.requests.append(request)
                 answer = respond(request)
@@ -27,6 +27,8 @@ class Hook:
                 self.send_header("Content-Length", str(len(body)))
                 self.end_headers()
                 self.wfile.write(body)
+
+            do_GET = do_POST
 
             def log_message(self, *_):
                 pass

@@ -1,4 +1,4 @@
-"""The releases of tests/golden/previous/releases.toml: their programs, and the archives of their recordings."""
+"""The releases of tests/golden/previous/releases.toml: the archives of their recordings, and the program of the last one."""
 import contextlib
 import dataclasses
 import fcntl
@@ -33,6 +33,7 @@ class Release:
     commit: str
     version: str = ""
     lacks: list = dataclasses.field(default_factory=list)
+    continues: list = dataclasses.field(default_factory=list)
 
     def __str__(self):
         return self.name
@@ -44,6 +45,7 @@ class Release:
     def program(self, current):
         """Returns posthouse-NAME of the folder $PH_RELEASES, or else builds the program. Fails if the program is missing, or
         is the program `current` or another build of its version."""
+        assert self == LAST, "tests run only the program of the previous release"
         folder = os.environ.get("PH_RELEASES")
         found = pathlib.Path(folder, f"posthouse-{self.name}").absolute() if folder else self.build()
         assert found.is_file(), f"the program of release {self} is missing: {found}"
@@ -72,14 +74,16 @@ class Release:
 
 
 RELEASES = [Release(**row) for row in tomllib.loads((RECORDINGS / "releases.toml").read_text())["release"]]
-WITH_CLUSTER = [release for release in RELEASES if "cluster" not in release.lacks]
 BY_VERSION = {release.version: release for release in RELEASES if release.version}
 LAST = RELEASES[-1]
 
 
-def build_all():
-    for release in RELEASES:
-        release.build()
+def continued(release, version):
+    """Returns the recordings of an earlier version after `release` has added to them."""
+    return dataclasses.replace(release, name=f"{release}/from-{version}", continues=[])
+
+
+CONTINUED = [continued(release, version) for release in RELEASES for version in release.continues]
 
 
 def having(part):
@@ -94,13 +98,12 @@ def fixed_identity(library, path):
     """Returns a context in which new processes see a fixed inode of the file (tests/tools/fixed_identity.cc)."""
     assert library.exists(), f"{library} is not built"
     state = path.stat()
-    return unittest.mock.patch.dict(os.environ, LD_PRELOAD=str(library),
+    return unittest.mock.patch.dict(os.environ, LD_PRELOAD=f"{library} {os.environ.get('LD_PRELOAD', '')}".strip(),
                                     PH_FIXED_FILE=f"{os.major(state.st_dev)}:{os.minor(state.st_dev)}:{state.st_ino}")
 
 
 def clock_at(unix_time):
-    """Returns a context in which new processes have a wall clock that runs on from this time. Release a582316 cannot run
-    in it: libfaketime delays its timers."""
+    """Returns a context in which new processes have a wall clock that runs on from this time."""
     faketime = glob.glob("/usr/lib/*/faketime/libfaketimeMT.so.1")
     assert faketime, "libfaketime is not installed"
     return unittest.mock.patch.dict(os.environ, LD_PRELOAD=f"{os.environ.get('LD_PRELOAD', '')} {faketime[0]}".strip(),
@@ -176,3 +179,10 @@ def check_publishable(folder):
 def unpack(archive, folder):
     (archive,) = archive.parent.glob(f"{archive.stem}.*")  # the recordings up to 0.1.0 have gzip
     subprocess.run(["tar", "-x", "--touch", "--no-same-owner", "--preserve-permissions", "-f", archive, "-C", folder], check=True)
+
+
+def switch(node, program):
+    """Upgrades a running node, or rolls it back."""
+    node.stop()
+    node.program = program
+    return node.start()

@@ -24,7 +24,7 @@ RECORDS = {tables.USERS: tables.user("alice"), tables.RULES: {"permission": "den
 
 @contextlib.contextmanager
 def cluster_of(net, program, *arguments, **options):
-    """Yields a cluster whose configuration all releases read, and whose nodes run `program`."""
+    """Yields a cluster whose nodes run `program`."""
     cluster = Cluster(net, *arguments, **options)
     for node in cluster:
         node.program = program
@@ -88,21 +88,32 @@ def record_peers(net, program, folder, creator=None):
     with cluster_of(net, program, "ab", **event_tables(f"127.0.0.1:{net.ports.take()}")) as cluster:
         a, b = start_upgraded(cluster, creator)
         fill_session(b, a)
-        b.kill()
+        b.kill(mid_flight=True)
         a.wait_peer(b, "down")
         publish(a, "queued", range(5, 10))
-        a.kill()
+        a.kill(mid_flight=True)
         previous.pack(folder / "peers.tar.xz", net.folder, [a.data, b.data])
 
 
-def check_peers(net, program, folder):
+def add_to_peers(net, program, source, folder):
+    """Lets each node of the recording in `source` run alone. Node a gets the messages 10 to 14."""
+    with cluster_of(net, program, "ab", **event_tables(f"127.0.0.1:{net.ports.take()}")) as cluster:
+        previous.unpack(source / "peers.tar.xz", net.folder)
+        a, b = cluster
+        b.start(60).kill(mid_flight=True)
+        publish(a.start(60), "queued", range(10, 15))
+        a.kill(mid_flight=True)
+        previous.pack(folder / "peers.tar.xz", net.folder, [a.data, b.data])
+
+
+def check_peers(net, program, folder, count=10):
     far = net.receiver().start()
     with cluster_of(net, program, "ab", **LOSSLESS, **event_tables(far.link)) as cluster:
         previous.unpack(folder / "peers.tar.xz", net.folder)
         cluster.start().wait_drained()
-        check_session(cluster.nodes[1], 10)
-        wait_until(lambda: len(readers.lines_so_far(far.events_dir, "events")) >= 10, 60)
-        assert [int(line) for line in readers.lines(far.events_dir, "events")] == list(range(10))
+        check_session(cluster.nodes[1], count)
+        wait_until(lambda: len(readers.lines_so_far(far.events_dir, "events")) >= count, 60)
+        assert [int(line) for line in readers.lines(far.events_dir, "events")] == list(range(count))
 
 
 def copying_peers(net, program, address):
@@ -115,9 +126,9 @@ def fill_copy(cluster):
     publish(a, "queued", range(5))
     wait_until(lambda: a.view()["spool_copies_missing"] == 0 and cluster.total("spool_copies_held") > 0, 60, cluster.describe)
     for node in cluster:
-        node.freeze()
+        node.freeze(mid_flight=True)
     for node in cluster:
-        node.kill()
+        node.kill(mid_flight=True)
 
 
 def check_copy(cluster, far, disk_lost):
@@ -167,10 +178,10 @@ def record_cores(net, program, folder, creator=None):
         tables.wait_equal(cluster)
         cluster.wait_agreed().wait_replicas().wait_drained()
         for node in cluster:
-            node.freeze()
+            node.freeze(mid_flight=True)
         members = [os.pidfd_open(node.etcd_pid()) for node in cluster]
         for node in cluster:
-            node.kill()
+            node.kill(mid_flight=True)
         wait_until(lambda: len(select.select(members, [], [], 0)[0]) == len(members), 60, "the end of etcd")
         for member in members:
             os.close(member)
@@ -224,7 +235,7 @@ def record_frames(net, program, folder):
         wait_until(lambda: a.view()["routes"] == b.peer(a)["routes"] == 1 and a.peer(b)["routes"] == 2)
         publish(a, "live", range(5))
         assert [int(clients[1].expect("publish").payload) for _ in range(5)] == list(range(5))
-        a.kill()
+        a.kill(mid_flight=True)
         for proxy in proxies:
             proxy.join()
 

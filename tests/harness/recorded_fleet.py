@@ -58,11 +58,11 @@ def record(net, folder, at):
         shops.wait_phases("done", "pending")
         shops.kill_agent(DONE)
         for node in (*gateways, relay):
-            node.kill()
+            node.kill(mid_flight=True)
         manager.restart()  # stores the list of gateways at once
         facts = {"time": int(at), "issuers": shops.table["issuers"], "keys": shops.table["keys"],
                  "seed": invitation["configuration"], "listed": listed(manager)}
-        manager.kill()
+        manager.kill(mid_flight=True)
         for one in gateways:
             managed.files_of(one)["key"].unlink()
         (folder / "fleet.json").write_text(json.dumps(facts) + "\n")

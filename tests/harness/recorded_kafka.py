@@ -36,7 +36,7 @@ def record(net, folder):
         cluster.call("broker_push_request_error_rtts", 1, kafka.PRODUCE, 1, 0, 600_000)  # stores, and answers late
         order(node, "in flight")
         wait_until(lambda: len(orders(cluster)) == 2, 60, step=0.1)
-        node.kill()
+        node.kill(mid_flight=True)
         (folder / "kafka.json").write_text(json.dumps(orders(cluster)[1]) + "\n")
         previous.pack(folder / "kafka.tar.xz", net.folder, [node.data])
 

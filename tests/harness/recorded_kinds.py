@@ -16,6 +16,12 @@ KINDS = tomllib.loads((previous.TREE / "appliance/disk_formats.toml").read_text(
 PUT = 1
 
 
+def released():
+    """Returns the kinds that the previous release or an earlier one has added."""
+    versions = [release.version for release in previous.RELEASES]
+    return [name for name, kind in KINDS.items() if kind.get("since", kind.get("level")) in versions]
+
+
 def expanded(frame, history):
     """Returns the body of a compressed record of a journal (appliance/io/record_chain.h)."""
     zstd, body = ctypes.CDLL("libzstd.so.1"), ctypes.create_string_buffer(4096)
@@ -56,9 +62,10 @@ def entries_of(store):
 
 
 class Content:
-    """The files of an archive, and the entries of all its stores."""
+    """The files of an archive, the entries of all its stores, and the file of facts beside it."""
 
     def __init__(self, archive):
+        self.facts = b"".join(path.read_bytes() for path in archive.parent.glob(archive.name.split(".")[0] + ".json"))
         with tempfile.TemporaryDirectory() as name:
             folder = pathlib.Path(name)
             previous.unpack(archive, folder)
@@ -122,5 +129,5 @@ SIGNS = {
     "fleet_receipts": file("/fleet/receipts$"),
     "fleet_revoked": file("/fleet/revoked$"),
     "fleet_row": entry(b"(t/v/)?x/f/"),
-    "bucket_position": lambda content: False,
+    "bucket_position": lambda content: b"_consumers/category=" in content.facts,
 }

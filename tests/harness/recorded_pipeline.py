@@ -102,7 +102,7 @@ def record(net, program, folder, at):
         pipeline.send(STORED)
         check_stored(far, [CONFIRMED, STORED])
         relay.wait_idle()
-        far.kill()
+        far.kill(mid_flight=True)
         pipeline.send(AT_RELAY)
         wait_total(edge, "delivered", len(CATEGORIES) * AT_EDGE)
         wait_until(lambda: fleet.gateways(relay)["edge"]["version"], 60, "a report", step=0.1)
@@ -111,31 +111,49 @@ def record(net, program, folder, at):
         pipeline.recorder.withheld = {link.EVENTS}
         pipeline.send(AT_EDGE)
         wait_until(lambda: all(row["stored"] for row in edge.status()["inputs"]), 60, "the events since the restart", step=0.1)
-        edge.kill()
-        relay.kill()
+        edge.kill(mid_flight=True)
+        relay.kill(mid_flight=True)
         facts = {"time": int(at), "position": position}
         (folder / "pipeline.json").write_text(json.dumps(facts) + "\n")
+        previous.pack(folder / "pipeline.tar.xz", net.folder, [far.data, relay.data, edge.data, far.events_dir, LOG.parent])
+
+
+def add(net, program, source, folder):
+    """Lets the edge and the relay of the recording in `source` take one more step, while the receiver is away."""
+    facts = json.loads((source / "pipeline.json").read_text())
+    previous.unpack(source / "pipeline.tar.xz", net.folder)
+    with pipeline_of(net, program, FILTERS) as pipeline, previous.clock_at(facts["time"] + 600):
+        far, relay, edge = net.nodes
+        far.start().kill(mid_flight=True)
+        relay.start()
+        wait_total(edge.start(), "delivered", len(CATEGORIES) * len(STEPS))
+        pipeline.send(len(STEPS))
+        wait_total(edge, "delivered", len(CATEGORIES) * (len(STEPS) + 1))
+        edge.restart().kill(mid_flight=True)  # stores the cursors at once
+        relay.kill(mid_flight=True)
+        (folder / "pipeline.json").write_text(json.dumps({**facts, "steps": len(STEPS) + 1}) + "\n")
         previous.pack(folder / "pipeline.tar.xz", net.folder, [far.data, relay.data, edge.data, far.events_dir, LOG.parent])
 
 
 def check(net, program, folder):
     """The edge starts without filters, so only the stored conversion can mask the lines that were in flight."""
     facts = json.loads((folder / "pipeline.json").read_text())
+    steps = range(facts.get("steps", len(STEPS)))
     previous.unpack(folder / "pipeline.tar.xz", net.folder)
     with pipeline_of(net, program, filters=None) as pipeline, previous.clock_at(facts["time"] + 3600):
         far, relay, edge = (node.start() for node in net.nodes)
-        assert all(pipeline.post(step) for step in STEPS)
-        wait_total(edge, "delivered", len(CATEGORIES) * len(STEPS))
+        assert all(pipeline.post(step) for step in steps)
+        wait_total(edge, "delivered", len(CATEGORIES) * len(steps))
         relay.wait_idle()
-        check_stored(far, STEPS)
-        assert edge.route("all")["dropped_filter"] == 2 * len(STEPS)
+        check_stored(far, steps)
+        assert edge.route("all")["dropped_filter"] == 2 * len(steps)
         assert edge.route("all")["duplicate"] == 0, "the agent has continued at its cursor"
         append_log("DEBUG")
-        assert json.loads(wait_lines(far, CATEGORIES[0], len(STEPS) + 1)[-1])["payload"] == "DEBUG"
+        assert json.loads(wait_lines(far, CATEGORIES[0], len(steps) + 1)[-1])["payload"] == "DEBUG"
 
         for start in (["--consumer", "billing"], ["--after", facts["position"]]):
             batches = map(json.loads, verb(far, "events", "read", "http", *start, "--json").splitlines())
-            assert [text_of(json.loads(event)) for batch in batches for event in batch["events"]] == masked(STEPS[STORED:])
+            assert [text_of(json.loads(event)) for batch in batches for event in batch["events"]] == masked(steps[STORED:])
         for node in net.nodes:
             audited(node)
         net.stop()

@@ -87,6 +87,7 @@ def site(net, lacks=()):
 class Site:
     def __init__(self, net, lacks, servers):
         self.net, self.lacks, self.links, self.filled_at = net, lacks, {}, None
+        self.additions = 0  # calls of add()
         self.library = net.program.parent / "tests/libfixed_identity.so"
         ports = {name: net.ports.take() for name in (*LINKS, "lsd", "hook")}
         self.far = net.receiver("far", listener=True, lsd=f"127.0.0.1:{ports['lsd']}", category=[PLAIN], routes=[
@@ -136,12 +137,16 @@ class Site:
         places = [node.data for node in self.net.nodes] + [self.gateway.source_dir, self.far.events_dir]
         previous.pack(folder / "site.tar.xz", self.net.folder, places)
         (folder / "site.time").write_text(f"{self.filled_at}\n")
+        if self.additions:
+            (folder / "site.additions").write_text(f"{self.additions}\n")
         for name, frames in self.links.items():
             (folder / f"link-{name}.bin").write_bytes(frames)
 
     def load(self, folder):
         previous.unpack(folder / "site.tar.xz", self.net.folder)
         self.filled_at = int((folder / "site.time").read_text())
+        if (folder / "site.additions").exists():
+            self.additions = int((folder / "site.additions").read_text())
         self.links = {name: (folder / f"link-{name}.bin").read_bytes() for name in LINKS}
 
     def create(self, program):
@@ -162,8 +167,8 @@ class Site:
             self.fill_access()
             self.fill_queues()
             self.fill_broker()
-            self.gateway.kill()
-            self.far.kill()
+            self.gateway.kill(mid_flight=True)
+            self.far.kill(mid_flight=True)
         self.append_step(2)
         self.filled_at = int(time.time())
 
@@ -208,25 +213,22 @@ class Site:
         verb(self.gateway, "users", "add", "ann", "-p", "recorded", "--iterations", "1")
         verb(self.gateway, "acl", "add", "deny", "secret/#", "--user", "ann")
         verb(self.gateway, "ban", "add", "client", "mallory", "--reason", "recorded")
-        if "administration" not in self.lacks:
-            verb(self.gateway, "api-keys", "add", "grafana", "--role", "viewer")
-            dashboard_client.add_account(self.gateway)
-            config_api.answer(self.gateway, "/apply", {"text": config_api.edited(self.gateway, 11)})
+        verb(self.gateway, "api-keys", "add", "grafana", "--role", "viewer")
+        dashboard_client.add_account(self.gateway)
+        config_api.answer(self.gateway, "/apply", {"text": config_api.edited(self.gateway, 11)})
 
     def fill_queues(self):
-        gateway, bridges = self.gateway, "server_upstreams" not in self.lacks
-        if bridges:
-            publish(gateway, "bridged", [0])
-            self.wait_counter(gateway, "bridged", "delivered", 1)
-        self.far.freeze()  # the next events stay in flight
+        gateway = self.gateway
+        publish(gateway, "bridged", [0])
+        self.wait_counter(gateway, "bridged", "delivered", 1)
+        self.far.freeze(mid_flight=True)  # the next events stay in flight
         for topic, first in (("pay", 5), ("legacy", 5), ("plain", 5), ("wanted", 0)):
             publish(gateway, topic, range(first, first + 5))
-        if bridges:
-            publish(gateway, "bridged", range(1, 5))
-            publish(gateway, "posted", range(5))
-            wait_until(lambda: self.hook.requests, 60)
+        publish(gateway, "bridged", range(1, 5))
+        publish(gateway, "posted", range(5))
+        wait_until(lambda: self.hook.requests, 60)
         self.wait_counter(gateway, "pay", "delivered", 10)
-        self.relay.kill()
+        self.relay.kill(mid_flight=True)
         self.recorders["relay"].withheld = set()
         publish(gateway, "pay", range(10, 15))
 
@@ -244,6 +246,38 @@ class Site:
         connect(gateway, "dying", props=FOREVER, will=will).disconnect(WITH_WILL)
         publish(gateway, f"$delayed/{DELAY}/later", [3])
 
+    def counts(self):
+        """Returns the numbers of payments and of lines."""
+        return 15 + 10 * self.additions, (3 + self.additions) * STEP
+
+    def add(self, program):
+        """Lets a later program run on the filled directories, add to each of them, and crash. The receiver stays away from its
+        senders, so all their queues remain. Returns the status of the gateway."""
+        gateway, (first, _) = self.gateway, self.counts()
+        self.additions += 1
+        name = f"added-{self.additions}"
+        with self.running(program), previous.clock_at(self.filled_at + 60 * self.additions):
+            self.relay.start()
+            publish(gateway.start(), "pay", range(first, first + 5))
+            self.append_step(2 + self.additions)
+            self.wait_counter(gateway, "pay", "delivered", first + 5)
+            self.wait_counter(gateway, "clicks", "delivered", self.counts()[1])
+            self.relay.kill(mid_flight=True)
+            status = gateway.restart().status()  # stores the cursors at once
+            publish(gateway, "pay", range(first + 5, first + 10))
+            for node in (gateway, self.far):
+                subscribe(node if node.running() else node.start(), name, name)
+                publish(node, name, range(5), retain=True)
+                node.kill(mid_flight=True)
+        return status
+
+    def check_additions(self, node):
+        for name in (f"added-{number + 1}" for number in range(self.additions)):
+            client = resume(node, name)
+            assert numbers(messages_of(client, 5)) == list(range(5))
+            client.subscribe(name)
+            client.expect("publish", payload=b"4", retain=True)
+
     def check(self, program):
         with self.running(program), previous.clock_at(self.filled_at + 2 * DELAY):
             self.check_receivers()
@@ -252,6 +286,8 @@ class Site:
             self.check_access()
             self.check_events()
             self.check_dead_letter()
+            self.check_additions(self.gateway)
+            self.check_additions(self.far)
             for node in self.net.nodes:
                 node.balanced()
                 assert node.total("dropped") == 0
@@ -293,15 +329,15 @@ class Site:
             assert (config_api.limit_of(gateway), config_api.history(gateway)) == (11, ["applied"])
 
     def check_events(self):
-        far = self.far
+        far, (payments, lines) = self.far, self.counts()
         self.hook_status = 200
-        assert stored_numbers(far, "pay", 15) == list(range(15))
+        assert stored_numbers(far, "pay", payments) == list(range(payments))
         assert sorted(set(stored_numbers(far, "legacy", 10))) == list(range(10))  # LSD delivers at least once
         plain = far.events_dir / "plain"
         wait_until(lambda: len(plain.read_bytes().split()) >= 10, 60)
         assert [int(line) for line in plain.read_bytes().split()] == list(range(10))
-        self.wait_counter(self.gateway, "clicks", "delivered", 3 * STEP)
-        self.wait_counter(self.relay, "all", "delivered", 3 * STEP + 15)
+        self.wait_counter(self.gateway, "clicks", "delivered", lines)
+        self.wait_counter(self.relay, "all", "delivered", lines + payments)
         assert readers.lines(far.events_dir, "clicks") == self.source.read_bytes().splitlines()
         assert self.gateway.route("clicks")["duplicate"] == 0, "the agent has continued at its cursor"
         topics = ["wanted"] if "server_upstreams" in self.lacks else ["wanted", "bridged"]
@@ -313,7 +349,7 @@ class Site:
             assert self.hooked == list(range(5))
 
     def check_dead_letter(self):
-        letters = json.loads(verb(self.gateway, "spool", "dead-letter", "list", "--json"))["data"]
+        letters = json.loads(verb(self.gateway, "dead-letter", "list", "--json"))["data"]
         assert [(letter["category"], letter["events"]) for letter in letters] == [("surplus", 1)]
-        verb(self.gateway, "spool", "dead-letter", "retry", "--all")
+        verb(self.gateway, "dead-letter", "retry", "--all")
         assert stored_numbers(self.far, "surplus", 1) == [0]

@@ -11,6 +11,11 @@ def test_static_peers_deliver_the_sessions_and_spools_of_a_release(net, program,
     recorded_cluster.check_peers(net, program, release.recordings / "cluster")
 
 
+@pytest.mark.parametrize("release", previous.CONTINUED, ids=str)
+def test_static_peers_deliver_the_data_that_two_releases_have_written(net, program, release):
+    recorded_cluster.check_peers(net, program, release.recordings / "cluster", count=15)
+
+
 @each_release
 def test_cores_use_the_tables_and_replicas_of_a_release(net, program, release):
     recorded_cluster.check_cores(net, program, release.recordings / "cluster")

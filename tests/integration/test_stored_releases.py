@@ -1,14 +1,33 @@
-"""The recorded data directories and link frames of each release, without its program (appliance/store/docs/disk_formats.md)."""
+"""The recorded data directories and link frames of each release, without its program (appliance/store/docs/disk_formats.md).
+
+The frames of all releases stay, because a receiver accepts a sender of any release: a spare gateway must be able to ask for
+its update."""
 import shutil
 
-from harness import (fleet, previous, recorded_backlogs, recorded_cluster, recorded_fleet, recorded_kafka, recorded_link,
-                     recorded_pipeline, recorded_site)
+from harness import (fleet, previous, recorded_backlogs, recorded_cluster, recorded_fleet, recorded_kafka, recorded_kinds,
+                     recorded_link, recorded_pipeline, recorded_site)
 import pytest
 
 each_release = pytest.mark.parametrize("release", previous.RELEASES, ids=str)
 
+# The kinds of stored records that no recording has, with the reason.
+UNRECORDED = {
+    **dict.fromkeys(["node_probe", "chunk_probe"], "the batch that writes it also removes it, and nothing reads it"),
+    **dict.fromkeys(["dead_letter_mark", "session_ending", "session_erasing", "message_received", "cluster_delivery",
+                     "cluster_arrived", "cluster_late", "cluster_kept_locally"],
+                    "it lasts from one commit to one of the next; only the simulators can crash a node in between"),
+    "tally_full": "an empty marker, which needs 16,384 flows and so an archive above the limit of its size",
+}
 
-@each_release
+
+def test_each_kind_of_record_is_in_a_recording():
+    """A kind that the previous release does not have is recorded after the next one."""
+    contents = [recorded_kinds.Content(archive) for archive in previous.RECORDINGS.rglob("*.tar.*")]
+    missing = {kind for kind in recorded_kinds.released() if not any(content.has(kind) for content in contents)}
+    assert missing == set(UNRECORDED)
+
+
+@pytest.mark.parametrize("release", previous.RELEASES + previous.CONTINUED, ids=str)
 def test_the_data_of_a_release_open_whole(net, program, release):
     with recorded_site.site(net, release.lacks) as site:
         site.load(release.recordings)
@@ -27,7 +46,7 @@ def test_the_link_frames_of_a_release_deliver_each_event_once(net, release, send
     recorded_site.check_first_step(far)
 
 
-@pytest.mark.parametrize("release", previous.having("pipeline"), ids=str)
+@pytest.mark.parametrize("release", previous.having("pipeline") + previous.CONTINUED, ids=str)
 def test_inputs_trees_and_consumers_of_a_release_continue(program, tmp_path, release):
     with previous.neutral_net(program, tmp_path) as net:
         recorded_pipeline.check(net, net.program, release.recordings)
@@ -62,11 +81,11 @@ def test_a_copied_spool_of_a_release_is_delivered_once(net, program, release, di
         recorded_cluster.check_copy(cluster, far, disk_lost)
 
 
-@pytest.mark.parametrize("release", previous.having("backlogs"), ids=str)
-@pytest.mark.parametrize("backlog", recorded_backlogs.BACKLOGS)
+@pytest.mark.parametrize("release, backlog", [(one, name) for one in previous.RELEASES for name in recorded_backlogs.of(one)],
+                         ids=str)
 def test_a_backlog_of_a_release_continues(program, tmp_path, release, backlog):
     with previous.neutral_net(program, tmp_path) as net:
-        recorded_backlogs.check(net, backlog, release.recordings / "backlogs")
+        recorded_backlogs.check(net, net.program, backlog, release.recordings)
 
 
 @each_release

@@ -69,11 +69,11 @@ STEPS = (
          ("tools/dev sim --mutants",), ignores=WITHOUT_PROCESSES + UNIT_TESTS),
     Step("analyzer", "the lint, with the static analyzer on each new C++ file", ("tools/dev lint --analyze",),
          reads_history=True),
-    Step("releases", "upgrades, rollbacks and mixed clusters with the programs of the earlier releases",
+    Step("releases", "upgrades, rollbacks and mixed clusters with the program of the previous release",
          ("tools/dev install build test",
-          # The tests would build these programs within their own time limit, which an empty compiler cache can use up.
+          # The tests would build this program within their own time limit, which an empty compiler cache can use up.
           '[ -n "${PH_RELEASES:-}" ] || '
-          "PYTHONPATH=tests /usr/bin/python3 -B -c 'from harness import previous; previous.build_all()'",
+          "PYTHONPATH=tests /usr/bin/python3 -B -c 'from harness import previous; previous.LAST.build()'",
           "tools/dev test --release-only --target posthouse --target fixed_identity"),
          ignores=UNIT_TESTS + MACHINE_TESTS + IMAGES),
     Step("gcc", "unit tests, simulators and the fuzz corpus, built by the compiler of releases",
