@@ -1,28 +1,39 @@
-"""Data levels, and nodes with a backlog of each feature that release 0.1.0 lacks."""
+"""Data levels, and nodes with a backlog whose delivery depends on a setting."""
 import json
 import subprocess
 
-from harness import senders
+from harness import previous, senders
 from harness.appending import append, wait_lines
 from harness.waiting import wait_until
 import plyvel
 
-OLD, CURRENT = "0.2.0", "0.4.0"  # OLD: the level of a directory without a marker
+OLD, CURRENT = "0.4.0", "0.5.0"  # the level of an upgraded directory, and that of a new or finalized one
+LOWER = previous.LAST.continues  # further levels at which the previous release runs
+
+
+def at_level(node, level):
+    """Gives a new node an empty store with this level. The lowest one has no marker (appliance/io/data_level_marker.h)."""
+    store = node.data / "store"
+    node.data.mkdir(exist_ok=True)
+    plyvel.DB(str(store), create_if_missing=True).close()
+    if level != "0.2.0":
+        (store / "CURRENT").rename(store / "CURRENT.leveldb")
+        (store / "CURRENT").write_text(f"CURRENT/ the data level is {level}, and older releases cannot open this directory\n")
+    return node
 
 
 def as_upgraded(node, creator=None):
-    """Gives a new node a store without a level: that of the program `creator`, which needs a listener, or else an empty one."""
-    node.data.mkdir(exist_ok=True)
-    if creator:
-        own = node.program, node.tables
-        # The creator may refuse the node's own settings.
-        node.program, node.tables = creator, {name: node.tables[name] for name in ("node", "api", "listener")}
-        node.write_config()
-        node.start().stop()
-        node.program, node.tables = own
-        node.write_config()
-    else:
-        plyvel.DB(str(node.data / "store"), create_if_missing=True).close()
+    """Gives a new node a store that has the level OLD after the start. Without `creator`, the store is empty and was never
+    finalized, so the rules that delete data wait. Otherwise that program creates it, and the node needs a listener."""
+    if not creator:
+        return at_level(node, "0.2.0")
+    own = node.program, node.tables
+    # The creator may refuse the node's own settings.
+    node.program, node.tables = creator, {name: node.tables[name] for name in ("node", "api", "listener")}
+    node.write_config()
+    node.start().stop()
+    node.program, node.tables = own
+    node.write_config()
     return node
 
 
@@ -52,11 +63,6 @@ def obstacles(node, version):
     return [row["code"] for row in check_rollback(node, version)["obstacles"]]
 
 
-def wait_obstacles(node, version, codes):
-    """A running node stores its cursors within a second."""
-    wait_until(lambda: obstacles(node, version) == codes, 30, lambda: check_rollback(node, version), step=0.3)
-
-
 def snapshot(folder):
     return {path: (path.lstat().st_mode, path.lstat().st_mtime_ns, path.is_file() and path.read_bytes())
             for path in [folder, *folder.rglob("*")]}
@@ -65,15 +71,13 @@ def snapshot(folder):
 class Backlog:
     """A gateway whose events wait for an absent receiver. Subclasses enable one feature."""
     COUNT = 100
-    obstacle = None  # to release 0.1.0, while the events wait
 
     def __init__(self, net, creator=None):
         self.far = net.receiver()
         self.route = {"name": "all", "to": ["next"]}
         self.node = as_upgraded(net.edge("gw", [self.far], routes=[self.route], listener=True), creator)
         self.lines = [f"{number} pw=secret" for number in range(self.COUNT)]
-        self.settings = self.enable(net)
-        for table, key, value in self.settings:
+        for table, key, value in self.enable(net):
             table[key] = value
         self.node.write_config()
         self.node.start()
@@ -90,16 +94,8 @@ class Backlog:
         self.node.wait_idle()
         assert wait_lines(self.far, "app", self.COUNT) == self.expected()
 
-    def remove_settings(self):
-        for table, key, _ in self.settings:
-            del table[key]
-        self.node.write_config()
-        self.node.restart()
-
 
 class Origin(Backlog):
-    obstacle = "origin_details"
-
     def enable(self, net):
         route = {"name": "app", "topics": ["app"], "to": ["next"]}
         self.node.tables["route"].insert(0, route)
@@ -111,8 +107,6 @@ class Origin(Backlog):
 
 
 class Input(Backlog):
-    obstacle = "queue_without_reader"
-
     def enable(self, net):
         return [(self.node.tables, "input", [{"name": "web", "protocol": "http", "bind": f"127.0.0.1:{net.ports.take()}"}])]
 
@@ -121,8 +115,6 @@ class Input(Backlog):
 
 
 class Redaction(Backlog):
-    obstacle = "converted_lines"
-
     def enable(self, net):
         return [(self.route, "filter", [{"mask": "secret"}])]
 
@@ -131,8 +123,6 @@ class Redaction(Backlog):
 
 
 class Encoding(Backlog):
-    obstacle = "converted_lines"
-
     def enable(self, net):
         return [(self.node.tables["agent"], "category", [{"match": ["app"], "encoding": "utf-16"}])]
 
@@ -141,8 +131,6 @@ class Encoding(Backlog):
 
 
 class LogTree(Backlog):
-    obstacle = "log_tree"
-
     def enable(self, net):
         (self.node.folder / "logs").mkdir()
         return [(self.node.tables["agent"], "directory", [{"dir": self.node.folder / "logs", "category": "app"}])]

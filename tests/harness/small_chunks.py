@@ -15,15 +15,15 @@ SHORT_OF = {"blocks": (("32m",), 6400), "inodes": (("256m", 4000), 3900)}
 
 
 class Receiver:
-    """`creator` makes the data directory: None for the program under test, "" for a directory without a level."""
+    """The data directory begins with `level`, or as a new one. The program `creator` stores its first events."""
 
-    def __init__(self, net, small_disk, short_of, creator=None):
+    def __init__(self, net, small_disk, short_of, level=None, creator=None):
         disk, self.count = SHORT_OF[short_of]
         self.node = node = senders.input_node(net, "http", tables={"listener": True},
                                               receiver={"category": [{"match": list(LIMITED), "retain_size": "100MiB"}]})
         small_disk(node.events_dir, *disk)
-        if creator is not None:
-            levels.as_upgraded(node, creator)
+        if level:
+            levels.at_level(node, level)
         node.program = creator or node.program
         node.start()
         assert {self.post(category) for category in (*LIMITED, "kept")} == {200}

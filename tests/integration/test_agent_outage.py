@@ -6,7 +6,6 @@ import subprocess
 
 import pytest
 
-from harness import levels
 from harness.appending import alarms, append, text_of, wait_lines, wait_total
 from harness.disks import free_bytes, needs_root, small_disk  # noqa: F401
 from harness.node import bytes_below
@@ -182,25 +181,10 @@ def test_copies_stop_at_half_of_the_free_disk_and_nothing_is_dropped(site, small
     wait_until(lambda: "tail_copies_stopped" not in alarms(site.node))
 
 
-def test_an_older_data_level_keeps_descriptors_until_it_is_finalized(site):
-    levels.as_upgraded(site.node)
-    site.start()
-    site.write(100)
-    site.wait_noticed()
-    site.log.unlink()
-    site.node.tables["agent"]["sync"] = "2s"
-    assert reload(site.node) is None
-    wait_until(lambda: "finalize" in alarms(site.node).get("tail_copies_stopped", ""))
-    assert not site.copied() and levels.obstacles(site.node, levels.OLD) == []
-    levels.finalize(site.node)
-    site.wait_copied()
-    site.node.restart()
-    site.check_arrived()
-
-
+@needs_root
 @pytest.mark.parametrize("vanish", [os.unlink, lambda path: os.truncate(path, 0)], ids=["deleted", "truncated"])
-def test_bytes_that_vanish_without_a_copy_are_counted_once(site, vanish):
-    levels.as_upgraded(site.node)
+def test_bytes_that_vanish_without_a_copy_are_counted_once(site, small_disk, vanish):  # noqa: F811
+    small_disk(site.node.data / "tail-copies", "4k")
     site.start()
     site.write(100)
     site.wait_noticed()

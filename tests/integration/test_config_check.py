@@ -60,19 +60,13 @@ def test_a_star_in_a_topic_filter_has_a_note(net):
     assert done.returncode == 0 and '"sensors/*"' in note["message"] and note["line"] > 0
 
 
-def test_an_unfinalized_node_names_idle_settings_and_reminds_after_two_weeks(net):
-    node = net.edge("edge", [net.receiver().start()], routes=[{"name": "all", "to": ["next"], "time_key": "ts"}])
-    idle = "`time_key` of route all has no effect"
-    assert idle not in check(node).stdout, "a new directory gets the current level"
-    as_upgraded(node).start().wait_log("setting_awaits_finalize")
-    checked = check(node, "--deny-warnings")
-    assert checked.returncode == 0 and idle in checked.stdout, checked
+def test_an_unfinalized_node_reminds_after_two_weeks(net):
+    node = as_upgraded(net.edge("edge", [net.receiver().start()])).start()
     for days in (13, 15):
         node.stop()
         node.launch(**shifted_clock(f"+{days}d"))
         node.wait_ready()
         shown = fleet.verb(node, "status")
-        assert shown.returncode == 0 and f"NOTICE {idle}" in shown.stdout, shown
-        assert ("NOTICE this node was upgraded" in shown.stdout) == (days == 15)
+        assert shown.returncode == 0 and ("NOTICE this node was upgraded" in shown.stdout) == (days == 15), shown
     finalize(node)
-    assert "notices" not in node.status() and idle not in check(node).stdout
+    assert "notices" not in node.status()

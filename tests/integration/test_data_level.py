@@ -1,10 +1,10 @@
-"""The data level of nodes and clusters. test_old_version_levels.py has the cases with the real older programs."""
+"""The data level of nodes and clusters. test_old_version_levels.py has the cases with the previous release."""
 import json
 import shutil
 
 from harness.appending import append, wait_lines
 from harness.fake_appliance import FakeAppliance
-from harness.levels import CURRENT, OLD, as_upgraded, finalize, level_of, obstacles, snapshot, upgrade
+from harness.levels import CURRENT, LOWER, OLD, as_upgraded, at_level, finalize, level_of, obstacles, snapshot, upgrade
 from harness.waiting import wait_until
 import plyvel
 import pytest
@@ -38,25 +38,24 @@ def test_a_directory_of_a_later_release_stays_unchanged(net):
     assert snapshot(node.data) == before
 
 
-def test_only_the_operator_finalizes_and_the_waiting_repair_applies_at_once(net):
+@pytest.mark.parametrize("level", [*LOWER, OLD])
+def test_a_start_raises_a_lower_level_and_only_the_rules_that_delete_data_wait_for_the_operator(net, level):
     far = net.receiver(category=[{"match": ["*"], "envelope": True}])
-    relay = as_upgraded(net.relay("relay", [far]))
+    relay = at_level(net.relay("relay", [far]), level)
     edge = net.edge("edge", [relay], routes=[{"name": "all", "to": ["next"], "origin": True}])
     net.start()
-    relay.restart()
-    assert relay.request("POST", "/upgrade/finalize", {"dry_run": True}).status == 400
-    (repair,) = [name for name in relay.status()["awaiting_finalize"] if "file path" in name]
-    text = relay.command("status", "--config", relay.config_path).stdout
-    assert f"data level: {OLD}" in text and repair in text and obstacles(relay, OLD) == []
-    append(edge.source_dir / "app/1.log", b"before\n")
-    wait_lines(far, "app", 1)
+    append(edge.source_dir / "app/1.log", b"line\n")
+    assert json.loads(wait_lines(far, "app", 1)[0])["node"] == "edge", "the formats of the previous level are in use"
+    assert relay.restart().request("POST", "/upgrade/finalize", {"dry_run": True}).status == 400
+    waiting, text = relay.status()["awaiting_finalize"], relay.command("status", "--config", relay.config_path).stdout
+    for words in ("1/32 of the inodes", "when inodes run short", "when disk space runs short", "sessions are evicted"):
+        assert any(words in rule and rule in text for rule in waiting) == (level != OLD), words
+    assert f"data level: {OLD}" in text and obstacles(relay, OLD) == []
     finalize(relay)
     finalize(relay)
-    append(edge.source_dir / "app/1.log", b"after\n")
-    events = map(json.loads, wait_lines(far, "app", 2))
-    assert [(event["payload"], event.get("node")) for event in events] == [("before", None), ("after", "edge")]
     relay.kill(mid_flight=True)
-    assert level_of(relay.start()) == CURRENT and obstacles(relay, OLD) == ["data_level"]
+    assert (level_of(relay.start()), relay.status()["awaiting_finalize"]) == (CURRENT, [])
+    assert obstacles(relay, OLD) == ["data_level"]
 
 
 def test_the_loss_of_the_store_does_not_finalize(net):
@@ -116,4 +115,3 @@ def test_a_new_directory_takes_the_level_of_its_cluster(make_cluster, etcd):
     new.wait_log("data_level_changed")  # a lower level applies before it is stored
     new.kill(mid_flight=True)
     assert level_of(old) == OLD and obstacles(new, OLD) == []
-    plyvel.DB(str(new.data / "store")).close()

@@ -22,10 +22,9 @@ def edge_with(net, **upstream):
     return net.node("edge", agent={}, upstreams={"out": upstream}, routes=[{"name": "all", "to": ["out"], "origin": True}])
 
 
-@pytest.mark.parametrize("relay_keeps", [True, False])
-def test_the_origin_passes_an_upgraded_relay_that_has_the_key(net, relay_keeps):
+def test_the_origin_passes_a_relay_without_a_setting(net):
     far = net.receiver(category=ENVELOPES)
-    relay = as_upgraded(net.relay("relay", [far], routes=[{"name": "all", "to": ["far"], "origin": relay_keeps}]))
+    relay = as_upgraded(net.relay("relay", [far]))
     edge = net.edge("edge", [relay], node={"site": "ams"}, routes=[{"name": "all", "to": ["next"], "origin": True}])
     net.start()
     append(edge.source_dir / "app" / "1.log", b'text "x"\n21.5\n {"a": [1]}\r\n\xff\n\n{"a"\n')
@@ -34,9 +33,8 @@ def test_the_origin_passes_an_upgraded_relay_that_has_the_key(net, relay_keeps):
     assert got[3]["payload_base64"] == "/w=="
     assert len({event["id"] for event in got}) == 6
     assert {(event["site"], event["node_id"], event["category"]) for event in got} == {("ams", edge.status()["node_id"], "app")}
-    details = ("edge", str(edge.source_dir / "app/1.log")) if relay_keeps else (None, None)
-    assert {(event.get("node"), event.get("file")) for event in got} == {details}
-    assert (edge.status()["upstreams"][0]["receivers"][0]["stripped_batches"] == 0) == relay_keeps
+    assert {(event.get("node"), event.get("file")) for event in got} == {("edge", str(edge.source_dir / "app/1.log"))}
+    assert edge.status()["upstreams"][0]["receivers"][0]["stripped_batches"] == 0
 
 
 def test_events_from_the_network_have_their_origin_after_crashes_of_both_nodes(net):

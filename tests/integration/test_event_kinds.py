@@ -2,13 +2,10 @@
 import socket
 import subprocess
 
-import pytest
-
 from harness import senders
 from harness.appending import append, text_of, wait_lines, wait_total
 from harness.event_shapes import LOOKALIKES, check_plain, check_record, documents, otlp_server, otlp_to, send_record
 from harness.http_hook import Hook
-from harness.levels import as_upgraded
 from harness.lsd_nodes import lsd_receiver
 from harness.waiting import wait_until
 
@@ -27,16 +24,13 @@ def run(node, *words):
     return node.command(*words, "-c", str(node.config_path))
 
 
-@pytest.mark.parametrize("upgraded", [False, True])
-def test_no_source_can_forge_a_record(net, tmp_path, upgraded):
+def test_no_source_can_forge_a_record(net, tmp_path):
     far = otlp_server(net)
     logs = tmp_path / "logs"
     append(logs / "app.log", text_of(LOOKALIKES))
     node = net.node("gw", listener=True, input=inputs(net, "otlp", "http", "syslog"), upstreams={"out": otlp_to(far)},
                     agent={"directory": [{"dir": logs, "category": "tailed"}]},
                     routes=[{"name": "doors", "topics": ["door/#"], "to": ["out"]}, {"name": "all", "to": ["out"]}])
-    if upgraded:
-        as_upgraded(node)
     net.start()
     append(node.source_dir / "spooled/1.log", text_of(LOOKALIKES))
     post_lookalikes(node)
@@ -67,10 +61,10 @@ def test_a_line_from_lsd_is_no_record(net):
         check_plain(one, text, "app", "gw")
 
 
-def test_a_record_passes_a_relay_that_drops_fields(net):
+def test_a_record_passes_a_relay(net):
     far = otlp_server(net)
     last = net.node("last", receiver={"dir": None}, upstreams={"out": otlp_to(far)}, routes=[{"name": "all", "to": ["out"]}])
-    relay = as_upgraded(net.relay("relay", [last]))
+    relay = net.relay("relay", [last])
     edge = net.node("edge", input=inputs(net, "otlp", "http"), upstreams={"next": [relay.link]},
                     routes=[{"name": "all", "to": ["next"]}])
     net.start()

@@ -67,7 +67,7 @@ def test_an_event_has_one_id_at_nodes_of_both_levels(net, log):
     assert pairs(new, 500) == [(time_of(n) if n % 7 > 1 else None, n) for n in range(500)]
     edge.wait_idle()
     relay.wait_idle()
-    assert pairs(old, 500) == [(None, n) for n in range(500)]
+    assert pairs(old, 500) == pairs(new, 500)
     assert [event["id"] for event in events(old, 500)] == [event["id"] for event in events(new, 500)]
     finalize(old)
     append(log, record(1, "late"))

@@ -11,7 +11,6 @@ import pytest
 
 from harness.appending import alarms, append, wait_lines, wait_total
 from harness.http_hook import Hook
-from harness.levels import as_upgraded
 from harness.loki import Loki
 from harness.senders import input_node, port_of, post, reload, wait_number
 from harness.waiting import wait_until
@@ -126,10 +125,9 @@ def test_syslog_lines_that_wait_for_a_quota_keep_their_times(net):
     moments.check(times_of(wait_lines(node, "app", 3)[1:]))
 
 
-@pytest.mark.parametrize("upgraded", [False, True])
-def test_a_crash_repeats_a_request_with_the_same_text(net, server, upgraded):
+def test_a_crash_repeats_a_request_with_the_same_text(net, server):
     edge = net.node("edge", agent={}, upstreams={"web": server.keys}, routes=[{"name": "all", "to": ["web"]}])
-    (as_upgraded(edge) if upgraded else edge).start()
+    edge.start()
     for number in range(600):
         append(edge.source_dir / "app.log", f"{number}\n")
         if server.requests:

@@ -120,7 +120,6 @@ def test_a_size_limit_counts_bytes(net, limit, of_category):
         assert node.status()["files"]["stored_bytes"] == 401 * 4
     assert old_chunk(node, "slow", 1).exists()
     assert senders.post(node, "/events/slow", b"new\n").status == 200
-    assert (levels.obstacles(node, "0.2.0"), levels.obstacles(node, "0.3.0")) == ([], ["limits_in_blocks"])
 
 
 def test_the_first_start_after_an_upgrade_deletes_no_chunk_for_inodes(net, small_disk):  # noqa: F811

@@ -1,5 +1,5 @@
 """At the disk reserve, categories with a retain_size give up their oldest chunks; after an upgrade, only once it is
-finalized. test_old_version_retention.py has the cases with the real older programs."""
+finalized. test_old_version_retention.py has the cases with the real program of the previous release."""
 import os
 import pty
 import subprocess
@@ -33,14 +33,14 @@ def test_the_oldest_chunks_make_room_and_the_alarm_lasts_until_it_is_resolved(ne
 
 @each_shortage
 def test_finalizing_deletes_what_it_has_previewed(net, small_disk, short_of):  # noqa: F811
-    far = Receiver(net, small_disk, short_of, creator="")
+    far = Receiver(net, small_disk, short_of, level="0.3.0")
     node = far.node.start()
     preview = far.preview()
     assert set(preview) == {"a", "b"} and far.deleted() == {} and ALARM not in alarms(node)
     if short_of == "blocks":
         wait_until(lambda: "finalize --dry-run" in alarms(node).get("disk_full", ""), 30, node.status)
     else:
-        assert far.post() == 200, "release 0.2.0 would use these inodes, too"
+        assert far.post() == 200, "the reserve of inodes waits, too"
     done = levels.upgrade(node, "finalize")
     assert done.returncode == 0 and all(f" {count} " in done.stdout for count in preview.values()), done
     deleted = far.wait_room(sum(preview.values()))
@@ -50,7 +50,7 @@ def test_finalizing_deletes_what_it_has_previewed(net, small_disk, short_of):  #
 
 
 def test_an_operator_at_a_terminal_can_decline_the_deletion(net, small_disk):  # noqa: F811
-    far = Receiver(net, small_disk, "blocks", creator="")
+    far = Receiver(net, small_disk, "blocks", level="0.3.0")
     node = far.node.start()
     for answer, code, level in (("no", 1, levels.OLD), ("delete", 0, levels.CURRENT)):
         assert far.deleted() == {}

@@ -1,4 +1,4 @@
-"""An appliance that the real release 0.2.0 has set up, after an update and after its rollback."""
+"""An appliance that the real program of the previous release has set up, after an update and after its rollback."""
 from harness import previous
 from harness.machines import site  # noqa: F401
 from harness.restricted_login import ANNA, BERT, CLEO, CONFIG, PLAIN, Appliance, connects
@@ -10,7 +10,7 @@ def test_the_settings_survive_an_update_and_its_rollback(site, program):  # noqa
         (site.folder / "bin/posthouse").symlink_to(path)
         for machine in site.machines.values():
             machine.run(f"mount --bind {path} /run/program")
-    old = previous.BY_VERSION["0.2.0"].program(program)
+    old = previous.LAST.program(program)
     run_version(old)
     site["gw"].run(f"chgrp posthouse {CONFIG}")  # an image has no such file yet, so it gets the group of its directory
     gw = Appliance(site, "gw", {"posthouse.toml": "# factory\n" + PLAIN, "authorized_keys": ANNA})
@@ -30,11 +30,11 @@ def test_the_settings_survive_an_update_and_its_rollback(site, program):  # noqa
     gw.ssh("restore --no-confirm < old.backup")
     gw.ssh("config put spare.txt --no-confirm < own.toml")
     gw.ssh("backup --private-keys > new.backup")
-    gw.apply(PLAIN + ann + system + 'uplink_check = "20s"\n')  # a key that makes 0.2.0 select an earlier revision
+    gw.apply(PLAIN + ann + system)
 
     run_version(old)
     gw.boot()
-    assert "uplink_check" not in gw.read(CONFIG) and gw.administrators() == ["anna", "cleo"]
+    assert gw.administrators() == ["anna", "cleo"]
     assert connects(gw, "-u ann -P secret") and not connects(gw, "-u bob -P secret")
     gw.ssh("restore --no-confirm < new.backup")
     assert connects(gw, "-u bob -P secret")

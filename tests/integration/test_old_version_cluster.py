@@ -1,19 +1,21 @@
-"""The real program of a release and this one in one cluster (appliance/service/cluster/docs/versions.md)."""
+"""The real program of the previous release and this one in one cluster (appliance/service/cluster/docs/versions.md)."""
 import itertools
 import os
 
-from harness import previous, recorded_cluster, tables
-from harness.cluster import LOSSLESS
+from harness import levels, previous, recorded_cluster, tables
+from harness.cluster import LOSSLESS, PATIENT
+from harness.cluster_sessions import QUEUED, leave_queue
 from harness.devices import connect
 from harness.net import Net
+from harness.waiting import wait_until
 import pytest
 
 BURST = 100
 
 
-@pytest.fixture(params=previous.BY_VERSION)
-def old(request, program):
-    return previous.BY_VERSION[request.param].program(program)
+@pytest.fixture
+def old(program):
+    return previous.LAST.program(program)
 
 
 @pytest.mark.parametrize("etcd", [False, True], ids=["peers", "cores"])
@@ -67,7 +69,7 @@ def test_a_session_fails_over_to_a_replica_of_the_other_version(net, program, ol
         recorded_cluster.fill_tables(a)
         recorded_cluster.fill_session(a, b)
         cluster.wait_agreed().wait_replicas().wait_drained()
-        a.kill()
+        a.kill(mid_flight=True)
         recorded_cluster.check_session(c, 5)
         recorded_cluster.check_tables(b)
 
@@ -80,12 +82,11 @@ def test_a_rollback_of_all_nodes_after_a_crash_loses_nothing(net, program, old, 
     check(net, old, tmp_path)
 
 
-@pytest.mark.parametrize("release", previous.having("spool_copies"), ids=str)
 @pytest.mark.parametrize("old_node", [0, 1], ids=["old owner", "old holder"])
-def test_a_node_of_the_other_version_delivers_the_copy_of_a_spool(net, program, release, old_node):
+def test_a_node_of_the_other_version_delivers_the_copy_of_a_spool(net, program, old, old_node):
     far = net.receiver()
     with recorded_cluster.copying_peers(net, program, far.link) as cluster:
-        cluster.nodes[old_node].program = release.program(program)
+        cluster.nodes[old_node].program = old
         recorded_cluster.fill_copy(cluster.start())
         recorded_cluster.check_copy(cluster, far, disk_lost=True)
 
@@ -104,3 +105,34 @@ def test_large_messages_pass_between_the_versions(net, program, old):
             connect(node, "publisher", False).publish("t", payload := os.urandom(900_000), 1, retain=True)
             for client in clients:
                 client.message("t", payload)
+
+
+@pytest.mark.parametrize("older", "ab")
+def test_a_long_queue_moves_between_releases(net, device, program, old, older):
+    with recorded_cluster.cluster_of(net, program, "ab", peer_timeout=PATIENT) as cluster:
+        a, b = cluster
+        (a if older == "a" else b).program = old
+        leave_queue(cluster.start(), a, 1)
+        mover = device(b, "mover")
+        mover.wait(lambda: len(mover.received) >= QUEUED)
+        cluster.wait_drained()
+        assert mover.numbers("queue") == list(range(QUEUED))
+
+
+def test_a_cluster_finalizes_only_when_all_members_are_new_and_a_new_member_can_be_rolled_back(make_cluster, program, old):
+    a, b = cluster = make_cluster("ab", peer_timeout=None)
+    a.program = old
+    cluster.start()
+    wait_until(lambda: levels.level_of(b) == levels.OLD, 30)
+    b.wait_log("data_level_changed")  # a lower level applies before it is stored
+    for node, other in ((a, b), (b, a)):
+        done = levels.upgrade(node, "finalize")
+        assert done.returncode == 1 and f"node {other.name}: it runs another release" in done.stderr, done
+    identity = b.status()["node_id"]
+    assert previous.switch(b, old).status()["node_id"] == identity
+    for node in cluster:
+        cluster.wait_agreed()
+        previous.switch(node, program)
+    cluster.wait_agreed()
+    levels.finalize(a)
+    assert list(map(levels.level_of, cluster)) == [levels.CURRENT] * 2

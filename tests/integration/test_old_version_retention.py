@@ -1,71 +1,102 @@
-"""An upgrade from the real programs of the releases deletes no chunk, and lowers no capacity."""
+"""An upgrade deletes no chunk and no session, and lowers no capacity, at whichever level the previous release has run."""
+import os
+
 import pytest
 
-from harness import levels, previous, senders, small_chunks
-from harness.appending import alarms
+from harness import levels, previous, small_chunks, wire
+from harness.client import Client, Session
+from harness.clocks import needs_faketime
+from harness.devices import QUOTA_EXCEEDED
 from harness.disks import needs_root, small_disk  # noqa: F401
+from harness.faketime import shifted_clock
+from harness.offline_sessions import DAY, VERSION_5, check_kept, drops, expiry_of, subscriber
+from harness.sessions import publish_all
 from harness.waiting import holds_for, wait_until
 
-ROUNDS_OF_RETENTION = 25  # seconds; the first round after a start deletes nothing
-CATEGORIES = [f"c{number}" for number in range(20)]
-LINE = b"x" * 200 + b"\n"
 
-
-def stored(node):
-    return {path: size for path in node.events_dir.glob("*/*-*") if (size := path.stat().st_size)}
-
-
-@pytest.mark.parametrize("limit", ["retain_size", "quota"])
-def test_small_chunks_of_release_0_2_0_count_with_their_bytes(net, program, limit):
-    """157 KiB in 800 chunks are below the limit of 2 MiB, but their blocks are above it."""
-    node = senders.input_node(net, "http", receiver={limit: "2MiB", "category": [{"match": ["*"], "chunk_interval": "100ms"}]})
-    node.program = previous.BY_VERSION["0.2.0"].program(program)
-    node.start()
-    for _ in range(40):
-        assert {senders.post(node, f"/events/{name}", LINE).status for name in CATEGORIES} == {200}
-        wait_until(lambda: not any((node.events_dir / name / f"{name}_current").stat().st_size for name in CATEGORIES), 30)
-    node.stop()
-    before = stored(node)
-    assert len(before) == 800
-    node.program = program
-    levels.finalize(node.start())
-    holds_for(lambda: stored(node) == before, ROUNDS_OF_RETENTION)
-    assert node.status()["files"]["stored_bytes"] == 800 * len(LINE) and alarms(node) == {}
-    assert senders.post(node, "/events/c0", LINE).status == 200
+@pytest.fixture
+def old(program):
+    return previous.LAST.program(program)
 
 
 @needs_root
-@pytest.mark.parametrize("version, short_of", [("0.2.0", "blocks"), ("0.2.0", "inodes"), ("0.3.0", "blocks")])
-def test_a_nearly_full_disk_loses_nothing_before_finalizing(net, program, small_disk, version, short_of):  # noqa: F811
-    old = previous.BY_VERSION[version].program(program)
-    far = small_chunks.Receiver(net, small_disk, short_of, creator=old)
+@pytest.mark.parametrize("level, short_of", [("0.2.0", "blocks"), ("0.2.0", "inodes"), ("0.3.0", "blocks")])
+def test_a_nearly_full_disk_loses_nothing_before_finalizing(net, old, small_disk, level, short_of):  # noqa: F811
+    far = small_chunks.Receiver(net, small_disk, short_of, level, creator=old)
     node = far.node.start()
-    assert far.preview() and levels.level_of(node) == version
-    assert levels.check_rollback(node, version)["possible"]
-    node.kill()
-    node.program = old
-    read = node.start().command("events", "read", "b", "--format", "lines", "-c", node.config_path)
-    assert read.stdout == "old\n" * len(range(0, far.count, 3)) + "new\n" and far.deleted() == {}
-    node.stop()
-    node.program = program
-    node.start()
     preview = far.preview()
+    assert preview and levels.level_of(node) == levels.OLD and levels.check_rollback(node, levels.OLD)["possible"]
+    read = node.command("events", "read", "b", "--format", "lines", "-c", node.config_path)
+    assert read.stdout == "old\n" * len(range(0, far.count, 3)) + "new\n" and far.deleted() == {}
     levels.finalize(node)
     assert far.wait_room(sum(preview.values())) == preview and far.post() == 200
-    assert levels.obstacles(node, version) == ["data_level"]
+    assert levels.obstacles(node, levels.OLD) == ["data_level"]
 
 
 @needs_root
-def test_a_node_of_release_0_3_0_keeps_its_rule_for_inodes(net, program, small_disk):  # noqa: F811
-    """Otherwise its intake would stop because of the upgrade. The older release leaves the new alarm alone."""
-    old = previous.BY_VERSION["0.3.0"].program(program)
-    far = small_chunks.Receiver(net, small_disk, "inodes", creator=old)
+@pytest.mark.parametrize("short_of", small_chunks.SHORT_OF)
+def test_a_finalized_node_keeps_making_room(net, old, small_disk, short_of):  # noqa: F811
+    """Otherwise its intake would stop because of the upgrade."""
+    far = small_chunks.Receiver(net, small_disk, short_of, levels.OLD, creator=old)
     node = far.node.start()
     deleted = far.wait_room()
-    assert levels.level_of(node) == "0.3.0" and far.preview() == {}
-    node.stop()
-    node.program = old
-    assert "store_damaged" not in alarms(node.start()) and far.deleted() == deleted
+    assert deleted and levels.level_of(node) == levels.OLD and far.preview() == {} and far.post() == 200
+
+
+@needs_root
+def test_sessions_over_the_disk_budget_stay_until_finalizing(net, program, old, small_disk):  # noqa: F811
+    node = net.node("one", listener=True)
+    small_disk(node.data, "200m")
+    levels.at_level(node, "0.3.0").program = old
+    node.start()
+    away = Session(node.mqtt_port, "away")
+    away.subscribe("t", 1)
+    away.disconnect()
     node.stop()
     node.program = program
-    wait_until(lambda: small_chunks.ALARM in alarms(node), 30, node.start().log)
+    node.start()
+    publisher = Session(node.mqtt_port, "publisher", clean=True)
+    for _ in range(164):  # the budget is 75 MiB
+        publisher.publish("t", os.urandom(500_000), 1)
+    holds_for(lambda: node.status()["mqtt"]["dropped_queue_full"] == 0, 3)
+    levels.finalize(node)
+    wait_until(lambda: node.status()["mqtt"]["dropped_queue_full"] == 164, 30, node.log)
+    assert not Session(node.mqtt_port, "away").connack.present
+
+
+def test_an_upgrade_evicts_no_messages_before_it_is_finalized(net, program, old):
+    node = net.node("broker", listener=True, broker={"sessions_max": 3})
+    levels.at_level(node, "0.3.0").program = old
+    subscriber(node.start(), "first").disconnect()
+    subscriber(node, "second").disconnect()
+    publish_all(node, 20)
+    node.stop()
+    node.program = program
+    resident = subscriber(node.start(), "resident")
+
+    def answer():
+        return Client(node.mqtt_port, 5).send(wire.connect(5, "new")).expect("connack").reason
+    assert answer() == QUOTA_EXCEEDED and not drops(node)
+    levels.finalize(node)
+    wait_until(lambda: answer() == 0, 20)
+    wait_until(lambda: drops(node) == [("session_evicted", "session first", 20)], 20, lambda: str(drops(node)))
+    check_kept(node, "second", 20)
+    resident.nothing()
+
+
+@needs_faketime
+def test_sessions_of_the_older_format_keep_their_expiry_and_can_go_back(net, program, old):
+    node = net.node("broker", listener=True)
+    levels.at_level(node, "0.3.0").program = old
+    subscriber(node.start()).disconnect()
+    subscriber(node, "new", **VERSION_5).disconnect()
+    publish_all(node, 20)
+    node.stop()
+    node.program = program
+    node.launch(**shifted_clock("+3h")).wait_ready()
+    assert (expiry_of(node, "pump"), expiry_of(node, "new")) == (30 * DAY, 3600)
+    check_kept(node, "new", 20, **VERSION_5)
+    node.stop()
+    node.program = old
+    node.launch(**shifted_clock("+6h")).wait_ready()
+    check_kept(node, "pump", 20)

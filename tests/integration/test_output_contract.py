@@ -4,7 +4,7 @@ import os
 
 import pytest
 
-from harness import levels, mqtt
+from harness import mqtt
 from harness.appending import alarms, append, audited, text_of, wait_total
 from harness.output_servers import DENYING, SERVERS, line, wait_arrived
 from harness.reloads import reload
@@ -180,24 +180,6 @@ def test_a_parked_backlog_slows_only_its_own_category(net, server):
     server.allow("denied")
     wait_arrived(server, "denied", denied, relay)
     assert relay.total("dead_lettered") + relay.total("dropped") == 0  # once
-
-
-@pytest.mark.parametrize("server", ["http"], indirect=True)
-def test_an_upgraded_spool_parks_only_after_it_is_finalized(net, server):
-    edge, relay = path_to(net, server, "spool")
-    levels.as_upgraded(relay)
-    server.deny("denied")
-    server.start()
-    denied = write(edge, "denied", range(100))
-    net.start()
-    wait_until(lambda: "upstream_refuses" in alarms(relay), 30, relay.status)
-    wait_arrived(server, "good", write(edge, "good", range(300)), relay)
-    assert not list(relay.data.glob("spool/*~p*")) and levels.obstacles(relay, "0.2.0") == []
-    levels.finalize(relay)
-    wait_total(relay, "delivered", 300)
-    assert list(relay.data.glob("spool/*~p*"))
-    server.allow("denied")
-    wait_arrived(server, "denied", denied, relay)
 
 
 @pytest.mark.parametrize("server", ["http"], indirect=True)

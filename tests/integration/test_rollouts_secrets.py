@@ -1,7 +1,6 @@
 """Plans carry files and secrets. The judge is a Mosquitto that has a password for each gateway."""
 from harness.fleet_scenarios import check_replacement_behind_relay, check_unreadable, replace
 from harness.fleet_verbs import must, run
-from harness.levels import as_upgraded, finalize
 from harness.managed import TEMPLATE
 from harness.waiting import eventually
 import pytest
@@ -82,11 +81,3 @@ def test_a_wrong_file_is_not_signed(shops, cloud, net, line, message):
     shops.describe([net.node("shop-1", agent={})], template=template, address="127.0.0.1:1", manager_reads_secrets=True)
     done = shops.sign()
     assert done.returncode == 2 and message in done.stderr, done
-
-
-def test_a_manager_stores_plans_with_files_only_after_finalizing(shops, cloud, net):
-    manager = as_upgraded(shops.add_manager()).start()
-    shops.describe([net.node("shop-1", agent={})], template=cloud.template, address=manager.link, manager_reads_secrets=True)
-    assert "upgrade finalize" in run(manager, "fleet", "apply", text=shops.sign().stdout).stderr
-    finalize(manager)
-    shops.apply()

@@ -1,5 +1,5 @@
-"""Updates and rollbacks that an administrator makes over SSH: from each release, and on a board with U-Boot, which stores no
-variables and cannot count the starts of a version."""
+"""Updates and rollbacks that an administrator makes over SSH: from the previous release, and on a board with U-Boot, which
+stores no variables and cannot count the starts of a version."""
 import json
 import os
 import pathlib
@@ -32,7 +32,7 @@ to = ["files"]
 name = "all"
 to = ["files"]
 """
-# Keys that release 0.1.0 does not have. The first one belongs to the last route.
+# Keys that are added after the update. The first one belongs to the last route.
 NEWER = """origin = true
 [[route.filter]]
 mask = 'secret'
@@ -60,10 +60,10 @@ def power_on(new_machine, folder, key, configuration, **options):
     return Administrator(machine, key).wait(LIMIT)
 
 
-@pytest.fixture(scope="module", params=previous.BY_VERSION)
-def released(request):
-    """The image of a release, built by its own sources with the key of this tree. The cache keeps it."""
-    old, key = previous.BY_VERSION[request.param], release.signing_key(None)
+@pytest.fixture(scope="module")
+def released():
+    """The image of the previous release, built by its own sources with the key of this tree. The cache keeps it."""
+    old, key = previous.LAST, release.signing_key(None)
     tree = roots.CACHE / f"release-{old}-{release.digest(key)[:8]}"
     image = tree / f"build/image/posthouse_{old.version}_x86-64.raw"
     if not image.with_suffix(".sha256.sig").exists():
@@ -117,7 +117,6 @@ def test_a_release_updates_to_this_image_and_returns(new_machine, released, key,
 
 
 def test_a_release_returns_from_an_update_without_the_network_driver(new_machine, released, driverless_update, key, tmp_path):
-    """The releases have not recorded which interfaces worked."""
     old, image = released
     admin = power_on(new_machine, tmp_path, key, BASE, image=image)
     wait_for_slots(admin, f"{old} +good +running")
