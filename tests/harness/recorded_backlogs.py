@@ -17,7 +17,7 @@ BACKLOGS = {
     "operations/evacuation": recorded_messages.Evacuation,
     "operations/repairs": recorded_operations.Repairs,
     "operations/logins": recorded_operations.Logins,
-    "operations/manager": recorded_operations.Manager,
+    "operations/diagnostics": recorded_operations.Manager,
 }
 
 
