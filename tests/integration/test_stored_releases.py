@@ -12,10 +12,11 @@ each_release = pytest.mark.parametrize("release", previous.RELEASES, ids=str)
 
 # The kinds of stored records that no recording has, with the reason.
 UNRECORDED = {
-    **dict.fromkeys(["node_probe", "chunk_probe"], "the batch that writes it also removes it, and nothing reads it"),
+    **dict.fromkeys(["node_probe", "chunk_probe"], "it only makes the store write, and no batch leaves it there"),
     **dict.fromkeys(["dead_letter_mark", "session_ending", "session_erasing", "message_received", "cluster_delivery",
-                     "cluster_arrived", "cluster_late", "cluster_kept_locally"],
-                    "it lasts from one commit to one of the next; only the simulators can crash a node in between"),
+                     "cluster_arrived", "cluster_late"],
+                    "it marks a step that the node completes by itself at once, and no scenario can kill the node within it"),
+    "cluster_kept_locally": "it needs a replica that stalls during a partition; cluster_kept has the same value",
     "tally_full": "an empty marker, which needs 16,384 flows and so an archive above the limit of its size",
 }
 

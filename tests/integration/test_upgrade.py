@@ -7,9 +7,14 @@ import signal
 import tomllib
 
 from harness import readers, writers
+from harness.fleet_scenarios import posthouse
+from harness.fleet_verbs import must
+from harness.identities import alarm_codes, start_at
+from harness.managed import wait_alarm, wait_enrolled
 from harness.node import UnixConnection
 from harness.old_certificate import issue_without_role
 from harness.waiting import patience, wait_until
+import pytest
 
 
 def verb(node, *words):
@@ -132,3 +137,29 @@ def test_each_input_takes_both_names_of_a_kind_of_ban(net):
             verb(node, "ban", "remove", other, value)
     assert {row["as"] for row in document(node, "ban", "list")["data"]} == {"clientid"}
     net.stop()
+
+
+@pytest.mark.parametrize("day", [560, 900])
+def test_a_fleet_of_an_older_release_gets_an_early_alarm_and_one_command(shops, net, day):
+    """Before 0.4.0, `fleet setup` gave the manager a certificate for 825 days."""
+    def renew(*options, days=0):
+        request = posthouse(net, "pki", "request", "--renew", "-c", manager.config_path, days=days)
+        signed = posthouse(net, "pki", "sign", net.folder / "keys/authority", *options, text=request.stdout, days=days)
+        assert posthouse(net, "pki", "install", "-c", manager.config_path, text=signed.stdout, days=days).returncode == 0
+    shops.manager = manager = net.receiver("fra")
+    must(manager.start(), "fleet", "setup", net.folder / "keys", "--names", "shop-*", "--address", manager.link)
+    renew("--for", "825d")
+    gateway = shops.add_gateway("shop-1").start()
+    wait_enrolled(gateway)
+    net.stop()
+    assert "fleet_receiver_expires" not in alarm_codes(start_at(manager, 540))
+    wait_enrolled(start_at(gateway, 540))
+    net.stop()
+    wait_alarm(start_at(manager, day), "fleet_receiver_expires", "gateways refuse this node")
+    renew(days=day)
+    wait_until(lambda: "fleet_receiver_expires" not in alarm_codes(manager), 60, "the end of the alarm")
+    for days in (day, 1200):
+        net.stop()
+        start_at(manager, days)
+        shops.write(start_at(gateway, days))
+        shops.check_delivered()
