@@ -25,8 +25,7 @@ Result<std::string> decode_text(std::string bytes);
 /// Returns the byte order mark that a file in UTF-16 lacks; empty for other files. Its first character must be ASCII.
 std::string_view missing_utf16_mark(std::string_view bytes);
 /// Like decode_text(), for the configuration and the files that it names. A node may have run with such a file in
-/// UTF-16 without a mark, and must still start after its upgrade. io::check_encoding() refuses the file at all other
-/// times.
+/// UTF-16 without a mark, and must still start after its upgrade. `config check` and `config apply` refuse the file.
 Result<std::string> decode_installed_text(std::string bytes);
 
 /// Appends UTF-16 as UTF-8. Returns false if it had half of a unit or of a surrogate pair, which becomes U+FFFD.
