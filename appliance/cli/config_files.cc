@@ -31,7 +31,7 @@ Result<host::Bundle> requested_bundle(host::HelperRequest& request, const std::s
   }
   // A pipe whose first command has failed must not empty a file.
   if (body.empty()) return fail(host::kBadSettingsFile, "the content of " + printable(name) + " is empty");
-  const std::vector<host::ConfigFile> named = host::config_files(present, directory);
+  const std::vector<host::ConfigFile> named = host::possible_files(present, directory);
   if (const host::ConfigFile* file = host::find_config_file(named, name); file && !absolute) name = file->name;
   return host::Bundle{.files = {{name, std::move(body)}}};
 }

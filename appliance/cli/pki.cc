@@ -124,7 +124,7 @@ int revoke(const PkiOptions& o) {
   if (revoked && revoked->front().name.empty())
     fmt::print(stderr, "note: the authority has no record of this serial number; check that it is the right one\n");
   return print_certificates(o, revoked,
-                            "Name the list in `crl` of [tls], and send it to each node:\n  ssh admin@gw posthouse "
+                            "Send the list to each node:\n  ssh admin@gw posthouse "
                             "config put tls/ca.crl --no-confirm < " +
                                 io::pki_list_file(o.directory) + "\n");
 }

@@ -217,6 +217,9 @@ Result<> Daemon::reload(settings::Settings fresh, std::string queue_decisions) {
   fresh.api.socket = io::api_socket_to_serve(fresh);
   const auto next = std::make_shared<const settings::Settings>(std::move(fresh));
   PH_ASSIGN(const TlsContexts read, read_tls(*next, fleet_trust_));
+  for (const auto& [use, context] : read)
+    if (const auto faults = context->unreadable_lists(); !faults.empty())
+      return fail(io::tls_errors::bad_file, faults.front());  // the revocations in use would end
   // Contexts in use stay, so that connections and listeners need not change with every certificate.
   TlsContexts used = read;
   for (auto& [use, context] : used)

@@ -17,6 +17,8 @@ void add_trust_alarms(const FleetParts& parts, std::vector<admin::Alarm>& to) {
       to.push_back({"authority_expires", "authority " + printable(one.name),
                     fmt::format("{} at {}, and from then on all its certificates are refused; it is in {}",
                                 one.at <= now ? "expired" : "expires", admin::rfc3339(one.at), one.file)});
+    for (const std::string& fault : context->unreadable_lists())
+      to.push_back({"revocation_list_unreadable", context->options().ca_file, fault});
     if (!gets_revocations && context->trusts_issuer())
       to.push_back(
           {"revocations_missing", context->options().ca_file,

@@ -8,7 +8,7 @@
 
 namespace ph {
 
-/// Appends authority_expires and revocations_missing, also on a node without a fleet. Alarms may repeat.
+/// Appends authority_expires and the alarms about revocations, also on a node without a fleet. Alarms may repeat.
 void add_trust_alarms(const FleetParts& parts, std::vector<admin::Alarm>& to);
 
 }  // namespace ph

@@ -7,6 +7,7 @@
 #include <algorithm>
 #include <cerrno>
 #include <cstring>
+#include <set>
 
 #include "base/base64.h"
 #include "base/json_text.h"
@@ -14,10 +15,12 @@
 #include "core/security/jwt.h"
 #include "core/security/password.h"
 #include "core/security/psk.h"
+#include "core/security/rows.h"
 #include "io/clock.h"
 #include "io/fleet_issuer.h"
 #include "io/text_file.h"
 #include "io/tls/crypto.h"
+#include "io/tls/revocation_order.h"
 #include "io/tls/tls.h"
 #include "io/tls/tls_session.h"
 
@@ -43,6 +46,7 @@ class FileCheck {
       const bool there = readable(file);
       if (of_tls(file)) tls_there = tls_there && there;
       if (there) content(file);
+      if (there && file.kind == Kind::authorities) implied_lists(file);
     }
     if (outcome_.settings)
       for (const settings::Upstream& upstream : outcome_.settings->upstreams)
@@ -77,6 +81,15 @@ class FileCheck {
     sound_ = sound_ && severity != Severity::error;
   }
 
+  void implied_lists(const NamedFile& ca) {
+    for (const std::string& list : lists_beside(ca.path))
+      if (std::string fault = list_fault(list);
+          !fault.empty() && std::ranges::count(outcome_.files, list, &NamedFile::path) == 0)
+        outcome_.diagnostics.push_back({Severity::error, ca.place, std::move(fault),
+                                        "a revocation list beside a CA applies, so replace this file with the list "
+                                        "that `posthouse pki revoke` has written",
+                                        true});
+  }
   void fleet(settings::Fleet from) {
     if (from.manager && !secret_text(from.manager->issuer_key)) from.manager.reset();  // readable() has reported it
     if (const auto read = read_issuer(from); !read) add(Severity::error, {}, read.error().detail);
@@ -158,6 +171,31 @@ class FileCheck {
     const std::string fault = text ? fault_of(file, *text) : text.error().detail;
     if (!fault.empty())
       add(Severity::error, file.place, fault.starts_with(file.path) ? fault : file.path + ": " + fault);
+    else if (outcome_.settings && (file.kind == Kind::passwords || file.kind == Kind::psk))
+      second_secrets(file, *text);
+  }
+  /// A table hides the row of a file with the same name. Removing either one would leave the other secret valid.
+  void second_secrets(const NamedFile& file, const std::string& text) {
+    const settings::Access& access = outcome_.settings->broker.access;
+    const auto uses_file = [&](const std::string& realm) {
+      const auto own = std::ranges::find(access.realms, realm, &settings::Realm::name);
+      return (own == access.realms.end() ? access.authn.password_file : own->password_file) == file.path;
+    };
+    const bool of_keys = file.kind == Kind::psk;
+    std::set<ByteView> written;
+    for (const auto& user : access.users)
+      if (!of_keys && !user.disabled && uses_file(user.realm)) written.insert(user.username);
+    for (const auto& key : access.psk_identities)
+      if (of_keys && key.realm.empty()) written.insert(key.identity);
+    const auto unique = security::for_each_row(
+        text, security::errors::bad_file, "name", "secret", [&](ByteView name, ByteView) -> Result<> {
+          if (!written.contains(name)) return {};
+          return fail(security::errors::bad_file,
+                      fmt::format("\"{}\" is also in [[broker.{}]]", name, of_keys ? "psk_identity" : "user"));
+        });
+    if (!unique)
+      outcome_.diagnostics.push_back({Severity::error, file.place, file.path + ": " + unique.error().detail,
+                                      "remove it from the file, whose secret is not in use", true});
   }
   std::string fault_of(const NamedFile& file, const std::string& text) const {
     auto why = [](const auto& result) { return result ? std::string() : result.error().detail; };

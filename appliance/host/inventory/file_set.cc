@@ -63,6 +63,11 @@ void check_trust(const std::vector<ConfigFile>& named, const fs::path& directory
   constexpr size_t kSerialsShown = 10;
   std::set<std::string> trusted;
   for (const ConfigFile& file : named) {
+    if (file.implied) {
+      const std::string fault = files.contains(file.name) ? io::list_fault(staging / file.name) : "";
+      if (!fault.empty()) diagnostics.error({}, fault);
+      continue;
+    }
     if (file.key != "tls.ca" && file.key != "listener.ca" && file.key != "input.ca") continue;
     const bool staged = files.contains(file.name);
     auto names = io::authority_names(staged ? (staging / file.name).string() : file.path);
@@ -96,7 +101,7 @@ Result<settings::Outcome> check_staged(const std::string& text, const std::strin
   PH_TRY(check_file_sizes(text, directory, files));
   PH_TRY(write_file_set(staging, files));
   settings::Diagnostics diagnostics;
-  check_trust(config_files(text, directory), directory, staging, files, diagnostics);
+  check_trust(possible_files(text, directory), directory, staging, files, diagnostics);
   settings::Value tree = settings::read_document(text, diagnostics);
   settings::use_current_names(tree, diagnostics);
   settings::for_each_string(tree, "", [&](const std::string&, settings::Value& value) {
@@ -105,6 +110,9 @@ Result<settings::Outcome> check_staged(const std::string& text, const std::strin
   });
   settings::Outcome out = settings::parse_tree(tree, hostname, std::move(diagnostics));
   io::check_files(out);
+  // No key names a list beside a CA, so the check has read the present one instead of its replacement.
+  for (const auto& [name, bytes] : files)
+    std::erase_if(out.diagnostics, [&](const auto& d) { return d.message.starts_with(directory + "/" + name + ": "); });
   for (settings::Diagnostic& d : out.diagnostics)
     for (size_t at = 0; (at = d.message.find(staging.native(), at)) != std::string::npos; at += directory.size())
       d.message.replace(at, staging.native().size(), directory);
@@ -141,7 +149,7 @@ Result<Bundle> read_bundle(std::string bytes, std::string_view present, const st
     return Bundle{std::move(text), {}};
   }
   PH_ASSIGN(Bundle out, unpack_bundle(bytes));
-  const std::vector<ConfigFile> named = config_files(out.configuration ? *out.configuration : present, directory);
+  const std::vector<ConfigFile> named = possible_files(out.configuration ? *out.configuration : present, directory);
   for (auto& [path, content] : std::exchange(out.files, {})) {
     // The folders of the operator's machine do not count.
     std::string_view rest = path;

@@ -11,6 +11,7 @@
 #include "core/settings/tree.h"
 #include "host/helper/durable_file.h"
 #include "host/inventory/admin_keys.h"
+#include "io/tls/revocation_order.h"
 
 namespace ph::host {
 namespace {
@@ -74,7 +75,7 @@ std::string inner_path(const std::string& path, const std::string& directory) {
              : std::string();
 }
 
-std::vector<ConfigFile> config_files(std::string_view text, const std::string& directory) {
+std::vector<ConfigFile> possible_files(std::string_view text, const std::string& directory) {
   const settings::Value tree = settings::read_tree(text);
   const std::vector<settings::NamedFile> named = settings::parse_tree(tree, "posthouse", {}).files;
   std::vector<ConfigFile> out;
@@ -83,6 +84,20 @@ std::vector<ConfigFile> config_files(std::string_view text, const std::string& d
       if (file.place == value.place && file.path == value.text)
         out.push_back({file.path, inner_path(file.path, directory), key, file.kind});
   });
+  std::vector<ConfigFile> authorities = out;
+  std::ranges::stable_partition(authorities, [](const ConfigFile& file) { return file.key == "tls.ca"; });
+  for (const ConfigFile& ca : authorities) {
+    if (ca.kind != ConfigFile::Kind::authorities) continue;
+    for (const std::string& path : io::lists_beside(ca.path))
+      if (std::ranges::count(out, path, &ConfigFile::path) == 0)
+        out.push_back({path, inner_path(path, directory), ca.key, ConfigFile::Kind::revocations, true});
+  }
+  return out;
+}
+
+std::vector<ConfigFile> config_files(std::string_view text, const std::string& directory) {
+  std::vector<ConfigFile> out = possible_files(text, directory);
+  std::erase_if(out, [](const ConfigFile& file) { return file.implied && ::access(file.path.c_str(), F_OK) != 0; });
   return out;
 }
 
@@ -92,7 +107,8 @@ const ConfigFile* find_config_file(const std::vector<ConfigFile>& files, std::st
   for (const ConfigFile& file : files) {
     if (file.name.empty()) continue;
     if (file.name == given) return &file;
-    if (fs::path(file.name).filename() != given) continue;
+    // Each directory with a CA can have a ca.crl. The first one is meant: that of a key, or else the one beside tls.ca.
+    if (fs::path(file.name).filename() != given || (file.implied && found)) continue;
     ambiguous = ambiguous || (found && found->name != file.name);
     found = &file;
   }

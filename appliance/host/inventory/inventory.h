@@ -36,17 +36,25 @@ struct ConfigFile {
   std::string name;  // below the directory of the configuration; empty: the file is elsewhere, and does not travel
   std::string key;   // such as "tls.crl"
   Kind kind = Kind::authorities;
+  bool implied = false;  // a revocation list that applies because it lies beside the CA of `key`
 
   bool is_identity() const { return kind == Kind::key || kind == Kind::certificate; }
   bool is_private_key() const { return kind == Kind::key || kind == Kind::server_key; }
+  bool verifies_clients() const {
+    return kind == Kind::jwt_secret || kind == Kind::jwt_key || kind == Kind::jwks ||
+           (!implied && (key == "listener.ca" || key == "input.ca" || key.starts_with("input.token.")));
+  }
 };
 
 /// Returns the absolute directory of a configuration file.
 std::string config_directory(const std::string& file);
 /// Returns the path below `directory`; empty if it is elsewhere.
 std::string inner_path(const std::string& path, const std::string& directory);
-/// Returns one element for each key that names a file. The text may have errors.
+/// Returns one element for each key that names a file, and for each revocation list beside a CA. The text may have
+/// errors.
 std::vector<ConfigFile> config_files(std::string_view text, const std::string& directory);
+/// Returns the same, and also the revocation lists that would apply beside a CA, but do not exist yet.
+std::vector<ConfigFile> possible_files(std::string_view text, const std::string& directory);
 /// Returns the file that an operator means by `given`: its name, or the last part of only one name. Null: none.
 const ConfigFile* find_config_file(const std::vector<ConfigFile>& files, std::string_view given);
 

@@ -131,7 +131,7 @@ class Provision {
   /// Checks and stores a configuration, or the present one, with `supplied` and the new files that it names.
   Result<> change(const std::optional<std::string>& fresh, Supplied supplied) {
     const std::string text = fresh.value_or(io::read_config_text(file_).value_or(""));
-    const std::vector<ConfigFile> named = config_files(text, directory_);
+    const std::vector<ConfigFile> named = possible_files(text, directory_);
     for (const ConfigFile& file : named)
       if (auto found = find_named(named, file)) supplied.emplace(file.name, std::move(*found));
     if (!fresh && supplied.empty()) return {};

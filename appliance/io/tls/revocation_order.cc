@@ -1,6 +1,7 @@
 #include "io/tls/revocation_order.h"
 
 #include <algorithm>
+#include <filesystem>
 #include <map>
 #include <set>
 
@@ -37,6 +38,20 @@ std::set<std::string> authority_names(const std::string& file) {
     if (mbedtls_x509_crt_check_key_usage(one, MBEDTLS_X509_KU_KEY_CERT_SIGN) == 0)
       out.emplace(mbed::view(one->subject_raw));
   return out;
+}
+
+std::vector<std::string> lists_beside(const std::string& ca_file) {
+  std::vector<std::string> out = {std::filesystem::path(ca_file).replace_filename("ca.crl")};
+  if (std::string own = std::filesystem::path(ca_file).replace_extension(".crl"); own != out.front())
+    out.push_back(std::move(own));
+  return out;
+}
+
+std::string list_fault(const std::string& file) {
+  if (std::error_code unknown; !std::filesystem::exists(file, unknown)) return {};
+  mbed::RevocationLists lists;
+  const auto read = read_revocation_lists(file, lists);
+  return read ? std::string() : read.error().detail;
 }
 
 ForgottenRevocations forgotten_revocations(const std::string& candidate, const std::string& present,

@@ -1,4 +1,4 @@
-// Compares two versions of a file with revocation lists, so that an old copy does not replace a newer one.
+// Finds the files with revocation lists, and compares two versions, so that an old copy does not replace a newer one.
 #pragma once
 
 #include <set>
@@ -9,6 +9,12 @@ namespace ph::io {
 
 /// Returns the encoded subjects of the certificates in a file that may sign others; none if it is unreadable.
 std::set<std::string> authority_names(const std::string& file);
+
+/// Returns the paths of the lists that apply to a CA file without a setting: ca.crl in its directory, as `pki revoke`
+/// names it, and its own name with .crl. The files need not exist.
+std::vector<std::string> lists_beside(const std::string& ca_file);
+/// Returns why an existing file cannot be read as revocation lists; empty if it can, or is missing.
+std::string list_fault(const std::string& file);
 
 struct ForgottenRevocations {
   std::vector<std::string> serials;

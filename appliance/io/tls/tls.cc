@@ -11,6 +11,7 @@
 #include "io/tls/fleet_keys.h"
 #include "io/tls/fleet_trust.h"
 #include "io/tls/pem_files.h"
+#include "io/tls/revocation_order.h"
 #include "io/tls/tls_session.h"
 
 namespace ph::io {
@@ -44,6 +45,12 @@ uint64_t anchor_hash(const mbedtls_x509_crt& authority) {
 
 uint64_t serial_hash(const mbedtls_x509_buf& issuer, const mbedtls_x509_buf& serial) {
   return fnv1a(mbed::view(serial), fnv1a(mbed::view(issuer)));
+}
+
+void add_revoked(const mbedtls_x509_crl* first, std::unordered_set<uint64_t>& to) {
+  for (const mbedtls_x509_crl* list = first; list; list = list->next)
+    for (const mbedtls_x509_crl_entry* entry = &list->entry; entry && entry->serial.len > 0; entry = entry->next)
+      to.insert(serial_hash(list->issuer_raw, entry->serial));
 }
 
 }  // namespace
@@ -108,6 +115,8 @@ Result<> TlsMaterial::read_files(const TlsOptions& options) {
       if (asks_for_certificates_ && is_of_fleet(*ca)) fleet_.trusts_issuer = true;
       mbed::keep_signing_tables(ca, &ca->pk);
     }
+    for (const std::string& file : lists_beside(options.ca_file))
+      if (file != options.crl_file && file != options.required_crl_file) read_list_beside(file);
     has_ca_ = true;
   }
   PH_TRY(read_lists(options.crl_file, false));
@@ -152,15 +161,24 @@ Result<> TlsMaterial::read_lists(const std::string& file, bool required) {
   PH_TRY(read_revocation_lists(file, revoked_));
   const mbedtls_x509_crl* list = revoked_.get();
   for (size_t before = lists_.size(); before > 0; --before) list = list->next;
+  add_revoked(list, revoked_certificates_);
   for (; list; list = list->next) {
     lists_.push_back({file, to_seconds(list->this_update), to_seconds(list->next_update)});
     if (required) required_issuers_.insert(fnv1a(mbed::view(list->issuer_raw)));
-    for (const mbedtls_x509_crl_entry* entry = &list->entry; entry && entry->serial.len > 0; entry = entry->next)
-      revoked_certificates_.insert(serial_hash(list->issuer_raw, entry->serial));
     if (mbedtls_x509_time_is_past(&list->next_update))
       log_warn("revocation_list_expired", {{"file", file}, {"effect", "certificates are refused"}});
   }
   return {};
+}
+
+/// mbedTLS refuses all peers once a list has expired. Nobody has chosen that for a list that no setting names, so only
+/// its serial numbers are used, in note(). For the same reason, an unreadable one does not prevent a start.
+void TlsMaterial::read_list_beside(const std::string& file) {
+  mbed::RevocationLists lists;
+  if (read_revocation_lists(file, lists))
+    add_revoked(lists.get(), revoked_certificates_);
+  else if (std::string fault = list_fault(file); !fault.empty())
+    unreadable_lists_.push_back(std::move(fault));
 }
 
 /// Appends the intermediate certificates that only the file of the authorities has, as OpenSSL does.
@@ -255,6 +273,7 @@ std::chrono::sys_seconds TlsMaterial::verified_until(const mbedtls_x509_crt& cer
 void TlsMaterial::note(const mbedtls_x509_crt& certificate, int depth, TlsPeer& peer, uint32_t& flags) const {
   if (peer.certificates.empty()) peer.anchor = anchor_hash(certificate);
   peer.certificates.push_back(serial_hash(certificate.issuer_raw, certificate.serial));
+  if (revoked_certificates_.contains(peer.certificates.back())) flags |= MBEDTLS_X509_BADCERT_REVOKED;
   peer.valid_until = std::min(peer.valid_until, to_seconds(certificate.valid_to));
   if (depth > 0) return;
   peer.role = mbed::role(&certificate);
@@ -356,6 +375,10 @@ std::vector<io::ExpiringList> TlsContext::expiring_lists(WallTime now) const {
 
 std::vector<io::ExpiringAuthority> TlsContext::expiring_authorities(WallTime now) const {
   return material()->expiring_authorities(now);
+}
+
+std::vector<std::string> TlsContext::unreadable_lists() const {
+  return material()->unreadable_lists();
 }
 
 bool TlsContext::trusts_issuer() const {

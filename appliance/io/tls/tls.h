@@ -111,6 +111,8 @@ class TlsContext {
   /// Returns the authorities of `ca_file` and of the own chain that are within kAuthorityNotice of their end, and in
   /// the last third of their life. Omits renewed ones, and bundles of public authorities.
   std::vector<io::ExpiringAuthority> expiring_authorities(WallTime now) const;
+  /// Returns the path and the fault of each unreadable list beside `ca_file` (revocation_order.h).
+  std::vector<std::string> unreadable_lists() const;
   /// Returns true if the certificates of enrolled gateways are accepted.
   bool trusts_issuer() const;
   /// Returns the present credentials, for connections of this room.

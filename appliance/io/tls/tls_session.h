@@ -51,6 +51,7 @@ class TlsMaterial {
   const char* refusal_of(const TlsPeer& peer, int suite, const security::PskKeys::value_type* psk) const;
   std::vector<ExpiringList> expiring_lists(WallTime now) const;
   std::vector<ExpiringAuthority> expiring_authorities(WallTime now) const;
+  const std::vector<std::string>& unreadable_lists() const { return unreadable_lists_; }
   bool trusts_issuer() const { return fleet_.trusts_issuer; }
   /// Returns null unless TlsOptions::resumes is set.
   SavedTlsSessions* saved_sessions() const { return saved_sessions_.get(); }
@@ -83,6 +84,7 @@ class TlsMaterial {
   Result<> read_files(const TlsOptions& options);
   Result<> add_issuers(const std::vector<std::string>& issuers);
   Result<> read_lists(const std::string& file, bool required);
+  void read_list_beside(const std::string& file);
   void complete_chain();
   Result<> configure(mbedtls_ssl_config* config, const TlsOptions& options, bool server);
 
@@ -100,6 +102,7 @@ class TlsMaterial {
   std::string alpn_;
   std::array<const char*, 2> alpn_list_{};  // client_ points to it
   std::vector<ListTimes> lists_;
+  std::vector<std::string> unreadable_lists_;
   std::unordered_map<uint64_t, std::string> anchors_;  // as in TlsPeer; that of an issuer has its mask of names
   std::unordered_set<uint64_t> revoked_certificates_;  // as in TlsPeer
   std::unordered_set<uint64_t> required_issuers_;      // of TlsOptions::required_crl_file

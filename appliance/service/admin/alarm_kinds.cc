@@ -368,6 +368,10 @@ constexpr AlarmKind kAlarmKinds[] = {
      "A sender's certificate has no role, so its links are refused. Its events wait.",
      "If it is one of your nodes, add the table that the alarm prints, or issue it a certificate with `posthouse pki "
      "issue --role node`."},
+    {"peer_without_table", Severity::error,
+     "No table [[receiver.peer]] matches a sender, while other senders are restricted. Its own events wait.",
+     "If it is one of your nodes, add the table that the alarm prints, with the `categories` and `topics` that it "
+     "needs."},
     {"quota_used_up", Severity::error,
      "The received files have reached their quota. New events wait at their senders, or become dead letters.",
      "Let the consumers delete chunks, raise the quota, or set receiver.retain_size."},
@@ -387,6 +391,9 @@ constexpr AlarmKind kAlarmKinds[] = {
      "Install a new list, and reload the node. On an appliance, use `posthouse config put NAME`."},
     {"revocation_list_expires", Severity::warning, "A revocation list expires soon.",
      "Install a new list, and reload the node. On an appliance, use `posthouse config put NAME`."},
+    {"revocation_list_unreadable", Severity::error,
+     "The revocation list beside a CA could not be read at the start, so revoked certificates are accepted.",
+     "Replace the file, and reload the node. On an appliance, use `posthouse config put NAME`."},
     {"revocations_missing", Severity::warning,
      "A port trusts the issuer of a fleet, but the node has no manager, so it also admits revoked gateways.",
      "Set fleet.upstream to an upstream that leads to the manager, or remove the issuer from the file."},
