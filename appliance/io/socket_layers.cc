@@ -173,8 +173,10 @@ void Socket::upgrade_input(ByteView fresh) {
   std::string rest = head.substr(end + 4);
   rest.append(fresh.substr(room));
   head.resize(end + 4);
-  UpgradeAnswer answer = answer_upgrade(head, listener_->options.websocket_path, listener_->options.websocket_origins);
+  UpgradeAnswer answer = answer_upgrade(head, listener_->options.websocket_path, listener_->options.websocket_origins,
+                                        listener_->options.tls != nullptr);
   if (answer.status != 101) return refuse(answer);
+  peer_.origin = std::move(answer.origin);
   websocket_ = std::make_unique<WebSocketState>();
   output().push_copy(answer.response);
   opened();

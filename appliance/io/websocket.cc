@@ -11,6 +11,7 @@
 #include "base/result.h"
 #include "codec/http/parser.h"
 #include "codec/http/url.h"
+#include "core/security/web_origin.h"
 
 namespace ph::io {
 namespace {
@@ -32,24 +33,6 @@ std::string accept_key(std::string_view key) {
   return security::base64_encode({reinterpret_cast<const char*>(hash.data()), hash.size()});
 }
 
-bool origin_fits(std::string_view allowed, std::string_view origin) {
-  const size_t star = allowed.find("://*.");
-  if (star == allowed.npos) return equal_ignoring_case(allowed, origin);
-  const std::string_view scheme = allowed.substr(0, star + 3), rest = allowed.substr(star + 4);  // "https://", ".x.y"
-  if (origin.size() <= scheme.size() + rest.size()) return false;
-  const std::string_view front = origin.substr(scheme.size(), origin.size() - scheme.size() - rest.size());
-  return equal_ignoring_case(origin.substr(0, scheme.size()), scheme) &&
-         equal_ignoring_case(origin.substr(origin.size() - rest.size()), rest) &&
-         front.find_first_of("/:@") == front.npos;
-}
-
-/// Any web page can make a browser connect to this node. Origin contains the site of the page (RFC 6455 10.2).
-bool origin_allowed(const http::Fields& fields, const std::vector<std::string>& origins) {
-  if (origins.empty() || fields.count("Origin") == 0) return true;
-  const std::string_view origin = fields.single("Origin");
-  return std::ranges::any_of(origins, [&](const std::string& allowed) { return origin_fits(allowed, origin); });
-}
-
 }  // namespace
 
 UpgradeAnswer refuse_upgrade(int status, std::string why) {
@@ -64,7 +47,7 @@ UpgradeAnswer refuse_upgrade(int status, std::string why) {
   return out;
 }
 
-UpgradeAnswer answer_upgrade(ByteView head, ByteView path, const std::vector<std::string>& origins) {
+UpgradeAnswer answer_upgrade(ByteView head, ByteView path, const std::vector<std::string>& origins, bool encrypted) {
   http::RequestParser parser(kUpgradeHeadMax);
   if (!parser.parse(head) || !parser.has_head()) return refuse_upgrade(400, "no HTTP request");
   const http::Request& request = parser.message();
@@ -81,7 +64,11 @@ UpgradeAnswer answer_upgrade(ByteView head, ByteView path, const std::vector<std
     return refuse_upgrade(426, "MQTT over WebSocket is served here");
   if (fields.single("Sec-WebSocket-Version") != "13")
     return refuse_upgrade(426, "version 13 of WebSocket is served here");
-  if (!origin_allowed(fields, origins)) return refuse_upgrade(403, "pages of that origin may not connect here");
+  std::string origin(fields.single("Origin"));
+  if (origin.empty() && fields.count("Origin") > 0) origin = "null";
+  if (!origin.empty() && !origins.empty() && !security::origin_listed(origin, origins))
+    return refuse_upgrade(403, "pages of that origin may not connect here");
+  if (security::origin_is_listener(origin, fields.single("Host"), encrypted)) origin.clear();
   const ByteView key = fields.single("Sec-WebSocket-Key");
   if (!is_key(key)) return refuse_upgrade(400, "no valid Sec-WebSocket-Key");
   for (const std::string_view protocol : {"mqtt", "mqttv3.1"}) {
@@ -89,7 +76,8 @@ UpgradeAnswer answer_upgrade(ByteView head, ByteView path, const std::vector<std
     return {101,
             "HTTP/1.1 101 Switching Protocols\r\nUpgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Accept: " +
                 accept_key(key) + "\r\nSec-WebSocket-Protocol: " + std::string(protocol) + "\r\n\r\n",
-            {}};
+            {},
+            std::move(origin)};
   }
   return refuse_upgrade(400, "subprotocol \"mqtt\" is needed");
 }

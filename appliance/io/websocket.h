@@ -20,6 +20,7 @@ struct UpgradeAnswer {
   int status = 400;      // 101: accepted
   std::string response;  // whole, as it goes to the wire
   std::string why;       // of a refusal, for people
+  std::string origin{};  // as in port::Peer
 };
 
 /// Answers a request head, which ends with an empty line (RFC 6455 4.2). Accepted is an HTTP/1.1 GET for `path` (a
@@ -30,7 +31,8 @@ struct UpgradeAnswer {
 /// `origins`: not empty: a request with an Origin, which browsers alone send, is refused with 403 unless one of these
 /// fits: "https://app.example", "https://app.example:8443", or with "*." for any names in front of the rest,
 /// "https://*.example". Letters of either case. A request without an Origin comes from no page and is let in.
-UpgradeAnswer answer_upgrade(ByteView head, ByteView path, const std::vector<std::string>& origins = {});
+UpgradeAnswer answer_upgrade(ByteView head, ByteView path, const std::vector<std::string>& origins = {},
+                             bool encrypted = false);
 UpgradeAnswer refuse_upgrade(int status, std::string why);
 
 /// One open WebSocket. Owned by its socket. Memory when idle: this object.

@@ -74,6 +74,7 @@ struct Peer {
   std::string psk_identity;      // of the pre-shared key that the client used; empty without one
   std::optional<uint32_t> user;  // of the process at the other end of a Unix socket
   std::string certificate_key;   // fingerprint; only with the role edge
+  std::string origin{};          // of the web page that has opened a WebSocket; empty for other clients
 };
 
 /// Result of a handler for the bytes it received.

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "base/hash.h"
+#include "core/security/web_origin.h"
 #include "service/broker/credentials.h"
 #include "service/broker/login_log.h"
 
@@ -49,6 +50,13 @@ bool Authenticator::still_accepts(const LoginProof& proof, const ListenerOptions
   if (proof.method == AuthMethod::unverified) return listener.anonymous_allowed(address);
   return proof.method != AuthMethod::jwt ||
          (token_keys_.contains(proof.key) && tokens_->accepts(proof.audiences, proof.issuer));
+}
+
+bool Authenticator::accepts_page(const LoginProof& proof, const ListenerOptions& listener, std::string_view origin) {
+  if (origin.empty()) return true;
+  if (!listener.origins.empty()) return security::origin_listed(origin, listener.origins);
+  const bool anonymous = !proof.method || proof.method == AuthMethod::unverified;
+  return !anonymous || security::origin_is_local(origin);
 }
 
 void Authenticator::check(uint64_t connection, Login&& login, Done done) {
@@ -209,7 +217,8 @@ bool Authenticator::try_users(const AttemptPtr& attempt) {
   if (!policy_ || !policy_of(*attempt)->has_users() || !crypto_) return true;
   const Login& login = attempt->login;
   // Some libraries always send both fields. An empty name is none, as in Mosquitto.
-  if (login.username == "" && login.listener->anonymous_allowed(login.address)) return true;
+  const bool has_token = login.password && security::looks_like_jwt(*login.password);
+  if (login.username == "" && !has_token && login.listener->anonymous_allowed(login.address)) return true;
   attempt->any_knew = true;
   if (!login.username) return true;
   const security::User* user = policy_of(*attempt)->user(*login.username);

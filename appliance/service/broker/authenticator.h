@@ -82,6 +82,8 @@ class Authenticator {
   /// Returns whether the listener and the keys for tokens still accept a login.
   bool still_accepts(const LoginProof& proof, const ListenerOptions& listener,
                      const std::optional<security::Address>& address) const;
+  /// Returns whether the listener accepts this login from a web page. `origin` is empty for other clients.
+  static bool accepts_page(const LoginProof& proof, const ListenerOptions& listener, std::string_view origin);
   /// Whether this listener's clients may be users of the policy.
   bool uses_users(const ListenerOptions& listener) const;
   /// Whether there are clients whose rights come with their credentials, from a token or a server.

@@ -4,6 +4,7 @@
 
 #include "base/coding.h"
 #include "base/log.h"
+#include "base/utf8.h"
 #include "codec/mqtt/text.h"
 #include "core/session/gateway_session.h"
 #include "service/broker/bridge.h"
@@ -16,6 +17,7 @@ using mqtt::ReasonCode;
 namespace {
 
 constexpr Duration kFlappingSweep = 30s;
+constexpr size_t kLoggedOriginMax = 256;
 
 session::MessagePtr will_message(const mqtt::Will& will) {
   std::string scratch;
@@ -166,6 +168,14 @@ void Logins::admit(uint64_t ticket, PendingConnect&& pending, const Login& login
   if (is_error(verdict.reason)) {
     log_refused_login(login.peer, login.client_id, login.username.value_or(""), name(verdict.reason));
     return refuse(verdict.reason);
+  }
+  if (const std::string& origin = connection->peer().origin;
+      !Authenticator::accepts_page(verdict.proof, *login.listener, origin)) {
+    context_.counters.logins_failed.add();
+    log_info("web_page_refused", {{"address", login.peer},
+                                  {"origin", beginning(origin, kLoggedOriginMax)},
+                                  {"remedy", "add it to listener.origins, or let the page log in"}});
+    return refuse(ReasonCode::not_authorized);
   }
   const bool verified = verdict.proof.method != AuthMethod::unverified;
   if (!connection->authenticated(verified ? verdict.username : std::nullopt)) return refuse(ReasonCode::quota_exceeded);

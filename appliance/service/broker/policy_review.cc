@@ -58,6 +58,7 @@ bool PolicyReview::still_accepted(const ClientConnection& connection) const {
   const ListenerOptions& listener = *connection.listener;
   if ((listener.tls || listener.psk) && listener.tls_context && !connection.peer().encrypted) return false;
   if (!connection.proof) return true;
+  if (!Authenticator::accepts_page(*connection.proof, listener, connection.peer().origin)) return false;
   if (!authenticator_.still_accepts(*connection.proof, listener, security::address_of_peer(connection.peer().address)))
     return false;
   if (!connection.access) return true;
