@@ -239,6 +239,7 @@ inline constexpr Kind kKinds[] = {
     {"config_log", rows("config/log"), version(1), "0.1.0", fail, fail},
     {"config_overlay", rows("config/overlay/"), as("config_log"), "0.1.0", fail, fail},
     {"exclusive_claim", rows("exclusive/"), version(1), "0.1.0", skip, skip},
+    {"credential_history", rows("checked/"), kNoVersion, "0.5.0", accept, accept},
     {"access_record", kInside, version(1), "0.1.0", skip, skip},
     {"access_user", rows("x/u/"), as("access_record"), "0.1.0", skip, skip},
     {"access_rule", rows("x/a/"), as("access_record"), "0.1.0", skip, skip},

@@ -33,10 +33,24 @@ admin::AccessApi::MakeUser user_maker(const Ports& ports) {
   };
 }
 
+std::string realm_place(const std::string& realm) {
+  return "realm/" + realm;
+}
+
+/// Takes the place of the last user of a realm, so that unknown names stay refused. No real user can have this name.
+constexpr const char* kLockedName = ":";
+
+security::User locked_user() {
+  security::User out{.disabled = true};
+  out.hash.iterations = broker::kGeneratedIterations;
+  out.hash.salt.assign(security::kSaltBytes, '.');
+  return out;
+}
+
 }  // namespace
 
 AccessMaterial access_material(const settings::Access& from) {
-  AccessMaterial out{policy_of(from, from.authz, {}), nullptr};
+  AccessMaterial out{.policy = policy_of(from, from.authz, {}), .asks_server = from.http.has_value()};
   for (const settings::Realm& realm : from.realms) out.policy.realms.push_back(policy_of(from, realm, realm.name));
   return out;
 }
@@ -44,10 +58,13 @@ AccessMaterial access_material(const settings::Access& from) {
 std::unique_ptr<Access> Access::open(AccessMaterial material, const Ports& ports, table::TableStore& tables) {
   std::unique_ptr<Access> out(new Access);
   out->key_set_ = std::make_unique<KeySet>(ports, [access = out.get()] { access->publish_tokens(); });
+  out->history_ = std::make_unique<access::CredentialHistory>(ports.loop, tables,
+                                                              [access = out.get()] { access->publish_policy(); });
+  out->guard_realms(material);
   out->set_tokens(material);
   const auto changed = [access = out.get()](const security::PolicyPtr& policy) {
-    access->policy_ = policy;
-    if (access->broker_) access->broker_->set_policy(policy);
+    access->stored_policy_ = policy;
+    access->publish_policy();
   };
   out->store_ = std::make_unique<access::AccessStore>(ports.loop, tables, std::move(material.policy), changed);
   out->api_ = std::make_unique<admin::AccessApi>(
@@ -55,6 +72,44 @@ std::unique_ptr<Access> Access::open(AccessMaterial material, const Ports& ports
   out->api_keys_ = std::make_unique<access::ApiKeys>(ports.loop, tables);
   out->api_login_ = std::make_unique<admin::ApiLogin>(ports.loop, ports.crypto, *out->api_keys_);
   return out;
+}
+
+void Access::guard_realms(AccessMaterial& material) {
+  const bool for_all_realms = material.tokens || material.asks_server;
+  if (for_all_realms) history_->add(realm_place({}));
+  for (security::PolicyData& realm : material.policy.realms) {
+    if (for_all_realms || !realm.users.empty())
+      history_->add(realm_place(realm.realm));
+    else if (history_->contains(realm_place(realm.realm)))
+      realm.users.emplace(kLockedName, locked_user());
+  }
+}
+
+void Access::publish_policy() {
+  policy_ = stored_policy_;
+  if (policy_->has_users()) {
+    history_->add(realm_place({}));
+  } else if (history_->contains(realm_place({}))) {
+    auto guarded = std::make_shared<security::Policy>(*policy_);
+    const security::User locked = locked_user();
+    guarded->set_user(kLockedName, &locked);
+    policy_ = std::move(guarded);
+  }
+  if (broker_) broker_->set_policy(policy_);
+}
+
+Commit Access::prepare_inputs(const settings::Settings& from, std::map<std::string, relay::InputMaterial>& inputs) {
+  std::vector<std::string> checking;
+  for (const settings::LineInput& input : from.inputs) {
+    std::string place = "input/" + from.node.name + "/" + input.name;
+    if (!input.tokens.empty())
+      checking.push_back(std::move(place));
+    else if (input.ca.empty() && !input.allow_anonymous && history_->contains(place))
+      inputs[input.name].lost_tokens = true;
+  }
+  return [this, checking = std::move(checking)] {
+    for (const std::string& place : checking) history_->add(place);
+  };
 }
 
 void Access::set_tokens(AccessMaterial& material) {
@@ -75,6 +130,7 @@ void Access::publish_tokens() {
 
 Commit Access::prepare(AccessMaterial material) {
   return [this, material = std::move(material)]() mutable {
+    guard_realms(material);
     set_tokens(material);
     store_->configure(std::move(material.policy));
   };

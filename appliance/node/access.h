@@ -3,7 +3,9 @@
 // Event plane's loop.
 #pragma once
 
+#include <map>
 #include <memory>
+#include <string>
 
 #include "core/security/policy.h"
 #include "core/settings/settings.h"
@@ -13,8 +15,10 @@
 #include "service/admin/access_api.h"
 #include "service/admin/api_login.h"
 #include "service/broker/broker.h"
+#include "service/events/line_server.h"
 #include "store/access/access_store.h"
 #include "store/access/api_keys.h"
+#include "store/access/credential_history.h"
 
 namespace ph::node {
 
@@ -23,6 +27,7 @@ struct AccessMaterial {
   security::PolicyData policy;
   broker::TokenOptionsPtr tokens;  // null: tokens are refused
   std::optional<KeySetOptions> key_set{};
+  bool asks_server = false;  // about logins
 };
 
 /// Returns the users and rules that stand in the settings themselves.
@@ -34,6 +39,8 @@ class Access {
 
   /// Changes users, rules and keys (commit.h). Clients that may no longer connect are disconnected.
   Commit prepare(AccessMaterial material);
+  /// Closes each input that has lost its last credential. The commit notes the inputs that have one.
+  Commit prepare_inputs(const settings::Settings& from, std::map<std::string, relay::InputMaterial>& inputs);
   /// The broker gets all later changes. It must outlive the last call of this object.
   void attach(broker::Broker& broker) { broker_ = &broker; }
 
@@ -49,7 +56,11 @@ class Access {
   Access() = default;
   void set_tokens(AccessMaterial& material);
   void publish_tokens();
+  void guard_realms(AccessMaterial& material);
+  void publish_policy();
 
+  std::unique_ptr<access::CredentialHistory> history_;
+  security::PolicyPtr stored_policy_;  // policy_ may have one more user: see publish_policy()
   security::PolicyPtr policy_;
   broker::TokenOptionsPtr configured_tokens_;
   broker::TokenOptionsPtr tokens_;  // with the keys of key_set_

@@ -28,6 +28,7 @@ Result<std::unique_ptr<Assembly>> Assembly::open(SettingsPtr settings, const Por
   PH_ASSIGN(out->storage_, Storage::open(settings->node, ports));
   PH_ASSIGN(out->events_, EventPlane::open(settings, ports, *out->storage_, material.queue_decisions));
   out->access_ = Access::open(std::move(material.access), ports, out->storage_->tables());
+  out->access_->prepare_inputs(*settings, material.event_tls.inputs)();
   if (needs_broker(*settings)) {
     PH_ASSIGN(out->broker_, out->open_broker(*settings, material.broker_tls));
     out->access_->attach(out->broker_->broker());
@@ -48,8 +49,10 @@ Result<> Assembly::apply(SettingsPtr fresh, Material material) {
     PH_TRY(first_broker->broker().start());
   }
   const BrokerPlane* const broker = first_broker ? first_broker.get() : broker_.get();
+  Commit of_inputs = access_->prepare_inputs(*fresh, material.event_tls.inputs);
   PH_ASSIGN(commits.emplace_back(), events_->prepare(fresh, broker_side(broker), std::move(material.event_tls),
                                                      std::move(material.queue_decisions)));
+  commits.push_back(std::move(of_inputs));
   commits.push_back(access_->prepare(std::move(material.access)));
   // From here on only the event plane can fail. It then returns to its previous settings.
   if (first_broker) {

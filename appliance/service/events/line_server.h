@@ -27,6 +27,7 @@ class LineServer {
 struct InputMaterial {
   std::shared_ptr<port::TlsContext> tls;       // null: plain TCP
   std::map<std::string, std::string> secrets;  // by the name of their token
+  bool lost_tokens = false;                    // its last token was removed, so it admits nobody
   bool operator==(const InputMaterial&) const = default;
 };
 

@@ -148,6 +148,9 @@ std::optional<http::Response> RequestServer::screen(const http::Request& request
   if (!allowed_.contain(peer.address)) return refuse_sender({403, "FORBIDDEN", std::string(AllowedSenders::kRefusal)});
   if (!settings_.tokens.empty() && !token_of(request))
     return refuse_sender({401, "UNAUTHORIZED", "the token is missing or wrong"});
+  if (material_.lost_tokens)
+    return refuse_sender(
+        {401, "UNAUTHORIZED", "the input has no token any more; add one, or set `allow_anonymous = true` to open it"});
   // Each web page could otherwise send lines to an input on the machine of its visitor.
   if (settings_.tokens.empty() && request.fields.count("Origin") > 0)
     return refuse_sender({403, "FORBIDDEN", "a request from a web page needs a token"});

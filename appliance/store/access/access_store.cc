@@ -17,6 +17,15 @@ constexpr Duration kSweep = std::chrono::minutes(1);
 // Flapping clients cause bans. They must not delay the other writes of a cluster.
 constexpr size_t kBanWritesMax = 16;
 
+/// Returns the ban that results from adding `fresh` while `present` has the same kind and name. Only `remove_ban()`
+/// shortens a ban. A ban for flapping, which is limited to one network, gives way to any other.
+security::Ban merged_ban(const security::Ban& present, security::Ban fresh, WallTime now) {
+  if (present.from || (present.until && *present.until <= now)) return fresh;
+  if (fresh.from || (fresh.until && (!present.until || *fresh.until < *present.until))) return present;
+  if (fresh.reason.empty()) fresh.reason = present.reason;
+  return fresh;
+}
+
 }  // namespace
 
 AccessStore::AccessStore(port::Loop& loop, table::TableStore& tables, security::PolicyData configured,
@@ -87,7 +96,12 @@ void AccessStore::apply(const std::string& key) {
   };
   if (key.starts_with(security::kUserPrefix)) {
     const std::string name = key.substr(security::kUserPrefix.size());
-    policy_->set_user(name, users_.contains(name) ? entry(users_, name) : entry(configured_.users, name));
+    const security::User *const added = entry(users_, name), *const written = entry(configured_.users, name);
+    if (!added || !written) return policy_->set_user(name, added ? added : written);
+    security::User both = *added;  // it has the password, but the restrictions of the configuration apply
+    both.disabled = written->disabled;
+    both.client_id = written->client_id;
+    policy_->set_user(name, &both);
   } else if (const auto id = security::rule_id(key)) {
     policy_->set_rule(configured_.rules.size() + *id, entry(rules_, *id));
   } else if (key.starts_with(security::kBanPrefix) && key.size() > security::kBanPrefix.size()) {
@@ -102,7 +116,7 @@ void AccessStore::rebuild() {
   if (const auto before = std::exchange(policy_, security::Policy(configured_)))
     policy_->set_users_of(*before);
   else
-    for (const auto& [name, user] : users_) policy_->set_user(name, &user);
+    for (const auto& [name, user] : users_) apply(security::user_key(name));
   for (const auto& [id, rule] : rules_) policy_->set_rule(configured_.rules.size() + id, &rule);
   for (const auto& [key, ban] : bans_) policy_->set_ban(key.first, key.second, &ban);
   changed_(std::make_shared<security::Policy>(*policy_));
@@ -130,8 +144,12 @@ void AccessStore::add_user(std::string name, const security::User& user, Done do
 
 void AccessStore::replace_user(const std::string& name, const std::optional<std::string>& record, Done done) {
   auto plan = [this, name, record]() -> Result<Transaction> {
-    if (users_.contains(name)) return replace_row(tables_, security::user_key(name), record);
-    return fail(configured_.users.contains(name) ? errors::configured : errors::not_found, "user " + name);
+    const auto written = configured_.users.find(name);
+    const bool configured = written != configured_.users.end();
+    if (!users_.contains(name)) return fail(configured ? errors::configured : errors::not_found, "user " + name);
+    if (!record && configured && !written->second.disabled)
+      return fail(errors::configured, "user " + name + ", whose password in the configuration would be valid again");
+    return replace_row(tables_, security::user_key(name), record);
   };
   tables_.update(std::move(plan), std::move(done));
 }
@@ -208,13 +226,16 @@ void AccessStore::add_ban(security::Ban ban, Done done) {
   if (const std::string wrong = check_ban(ban); !wrong.empty()) return done(fail(errors::invalid, wrong));
   if (tables_.shared() && ban_writes_ >= kBanWritesMax) return done(fail(table::errors::busy, "too many bans at once"));
   auto plan = [this, ban]() -> Result<Transaction> {
+    const std::string key = security::ban_key(ban.by, ban.who);
+    if (const auto present = bans_.find({ban.by, ban.who}); present != bans_.end())
+      return replace_row(tables_, key, encode(merged_ban(present->second, ban, loop_.wall_now())));
     if (bans_.size() >= security::kBansMax) return fail(errors::full, "too many bans");
     if (ban.by >= security::BanBy::network) {
       size_t same = 0;
       for (auto it = bans_.lower_bound({ban.by, {}}); it != bans_.end() && it->second.by == ban.by; ++it) ++same;
       if (same >= security::kBanPatternsMax) return fail(errors::full, "too many bans of this kind");
     }
-    return replace_row(tables_, security::ban_key(ban.by, ban.who), encode(ban));
+    return replace_row(tables_, key, encode(ban));
   };
   ++ban_writes_;
   tables_.update(std::move(plan), [this, then = std::move(done)](Result<> outcome) mutable {

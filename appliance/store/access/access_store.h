@@ -49,13 +49,14 @@ class AccessStore {
   /// All changes can fail with the errors above and those of the tables.
   void add_user(std::string name, const security::User& user, Done done);
   void change_user(const std::string& name, const security::User& user, Done done);
+  /// Refuses if the configuration has an enabled user of this name, whose password would take over.
   void remove_user(const std::string& name, Done done);
   /// Replaces existing users. A single node applies all or none; a cluster applies parts of table::kChangesMax.
   void import_users(security::Users users, Done done);
   /// Returns the id of the rule. In a cluster, a rule that equals the last one is not added again.
   void add_rule(const security::Rule& rule, std::move_only_function<void(Result<uint64_t>)> done);
   void remove_rule(uint64_t id, Done done);
-  /// Replaces a ban of the same kind and name.
+  /// Can extend a ban of the same kind and name, but never shortens it. bans() has the result.
   void add_ban(security::Ban ban, Done done);
   void remove_ban(security::BanBy by, const std::string& who, Done done);
 

@@ -78,6 +78,10 @@ TEST_F(AccessStoreTest, users_are_added_changed_and_removed) {
   EXPECT_EQ(outcome([&](auto d) { store_->remove_user("fixed", std::move(d)); }), "access.configured");
   EXPECT_EQ(outcome([&](auto d) { store_->add_user("fixed", user("9"), std::move(d)); }), "ok");
   EXPECT_EQ(policy_->user("fixed")->hash.salt, "9") << "one that was added counts instead of the configured one";
+  EXPECT_EQ(outcome([&](auto d) { store_->remove_user("fixed", std::move(d)); }), "access.configured");
+  configured_.users.at("fixed").disabled = true;
+  store_->configure(configured_);
+  EXPECT_TRUE(policy_->user("fixed")->disabled) << "the restriction of the configuration applies to the added user";
   EXPECT_EQ(outcome([&](auto d) { store_->remove_user("fixed", std::move(d)); }), "ok");
   EXPECT_EQ(policy_->user("fixed")->hash.salt, "a");
   EXPECT_EQ(outcome([&](auto d) { store_->remove_user("u", std::move(d)); }), "ok");
