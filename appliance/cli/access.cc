@@ -18,6 +18,7 @@
 #include "cli/node.h"
 #include "cli/node_verb.h"
 #include "cli/verbs.h"
+#include "codec/json/read.h"
 #include "core/security/saslprep.h"
 #include "core/settings/units.h"
 #include "io/clock.h"
@@ -40,7 +41,7 @@ constexpr size_t kPasswordMax = 65'535;  // maximum of CONNECT
 /// Values of the verbs' options. A process runs one verb.
 struct AccessOptions : NodeOptions {
   std::string name, password, file;
-  bool password_from_input = false, superuser = false, replace = false;
+  bool password_from_input = false, superuser = false, no_superuser = false, replace = false;
   uint32_t iterations = security::kIterationsDefault;
   std::string permission, action = "all", user, client, address, id;
   std::vector<std::string> topics, categories, names;
@@ -121,9 +122,10 @@ int put_user(const AccessOptions& o, bool fresh) {
   const auto user = user_of(o);
   if (!user) return kInvalid;
   const std::string base(admin::kUsersPath);
-  return fresh ? change(o, "POST", base, admin::user_json(o.name, *user), "added " + o.name)
-               : change(o, "PUT", base + "/" + http::percent_encode(o.name), admin::user_json(o.name, *user),
-                        "changed " + o.name);
+  if (fresh) return change(o, "POST", base, admin::user_json(o.name, *user), "added " + o.name);
+  boost::json::object body = parse_object_or_empty(admin::user_json(o.name, *user));
+  if (!o.superuser && !o.no_superuser) body.erase("is_superuser");
+  return change(o, "PUT", base + "/" + http::percent_encode(o.name), admin::json_text(body), "changed " + o.name);
 }
 
 int generate_named_users(const AccessOptions& o) {
@@ -191,7 +193,15 @@ int add_ban(const AccessOptions& o) {
   }
   if (const std::string wrong = check_ban(ban); !wrong.empty())
     return report_error(kInvalid, {kBadInput, o.who + ": " + wrong});
-  return change(o, "POST", std::string(admin::kBannedPath), admin::ban_json(ban), "banned " + ban.who);
+  int code = kDone;
+  const std::string asked = admin::ban_json(ban);
+  const auto answer = ask_node(o, {"POST", std::string(admin::kBannedPath), asked}, code);
+  if (!answer) return code;
+  const std::string until = text_field(parse_object_or_empty(*answer), "until");
+  const bool longer = until != text_field(parse_object_or_empty(asked), "until");
+  return print_done(o, *answer,
+                    longer ? fmt::format("{} stays banned until {}; `ban remove` ends that ban", ban.who, until)
+                           : "banned " + ban.who);
 }
 
 int remove_ban(const AccessOptions& o) {
@@ -239,6 +249,10 @@ void add_users(CLI::App& app, const SharedOptions& o, int& code) {
     with_password(sub, o);
     sub->add_flag("--superuser", o->superuser, "bypass all ACL rules");
   }
+  passwd
+      ->add_flag("--no-superuser", o->no_superuser,
+                 "apply the ACL rules again; without either flag, the user stays as it is")
+      ->excludes("--superuser");
   auto* generate =
       verb(*users, o, "generate", "add users with random secrets for fast logins, and print NAME:SECRET once", code,
            generate_named_users);

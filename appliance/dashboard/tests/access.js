@@ -33,6 +33,10 @@ export async function addsAccount(user, name, password) {
   await user.act("Set password", user.row(name), newPassword(password));
   await user.act("Set role", user.row(name), { Role: { label: "Administrator" } });
   await user.sees("Administrator", user.row(name));
+  await user.act("Set role", user.row(name), {}); // Confirmed without a choice.
+  await user.visit("access?tab=keys");
+  await user.visit("access?tab=accounts");
+  await user.sees("Administrator", user.row(name));
 }
 
 export async function removes(user, view, text) {

@@ -193,7 +193,10 @@ void AccessApi::add_user_routes(http::Router& router) {
        users + "/{name}",
        Role::administrator,
        [this](const ExchangePtr& e) { change_user(e); },
-       {.summary = "Changes the password of a user, whose clients are disconnected.", .body = body, .response = row}});
+       {.summary =
+            "Changes the password of a user, whose clients are disconnected. Without `is_superuser`, that flag stays.",
+        .body = body,
+        .response = row}});
   body.insert(body.begin(), {"user_id", "string", "User name."});
   router.add({"POST",
               users,
@@ -258,7 +261,9 @@ void AccessApi::add_ban_routes(http::Router& router) {
               bans,
               Role::administrator,
               [this](const ExchangePtr& e) { add_ban(e); },
-              {.summary = "Bans clients and disconnects them.", .body = body, .response = row}});
+              {.summary = "Bans clients and disconnects them. An existing ban is extended, but never shortened.",
+               .body = body,
+               .response = row}});
   router.add({"DELETE",
               bans + "/{as}/{who}",
               Role::administrator,
@@ -310,8 +315,11 @@ void AccessApi::add_user(const http::ExchangePtr& exchange) {
 }
 
 void AccessApi::change_user(const http::ExchangePtr& exchange) {
-  read_user_of(exchange, [this, exchange](const std::string&, const User& user) {
+  read_user_of(exchange, [this, exchange](const std::string&, User user) {
     const std::string& name = exchange->parameter("name");
+    if (const auto present = store_.users().find(name);
+        present != store_.users().end() && !parse_object_or_empty(exchange->body()).contains("is_superuser"))
+      user.superuser = present->second.superuser;
     std::string changed = row_text(kUserColumns, {name, user, "api"});
     store_.change_user(name, user, respond_to_change(exchange, 200, std::move(changed)));
   });
@@ -363,8 +371,11 @@ void AccessApi::add_ban(const http::ExchangePtr& exchange) {
   auto ban = read_ban(*object, now_());
   if (!ban) return refuse_request(exchange, ban.error());
   if (const std::string wrong = check_ban(*ban); !wrong.empty()) return refuse_request(exchange, "who: " + wrong);
-  std::string made = row_text(kBanColumns, *ban);
-  store_.add_ban(std::move(*ban), respond_to_change(exchange, 200, std::move(made)));
+  store_.add_ban(*ban, [this, exchange, asked = *ban](Result<> outcome) {
+    const auto stored = store_.bans().find({asked.by, asked.who});
+    const Ban& valid = stored == store_.bans().end() ? asked : stored->second;
+    respond_to_change(exchange, 200, row_text(kBanColumns, valid))(std::move(outcome));
+  });
 }
 
 void AccessApi::remove_ban(const http::ExchangePtr& exchange) {

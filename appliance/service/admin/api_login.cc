@@ -186,7 +186,7 @@ void ApiLogin::add_routes(http::Router& router) {
                .shape = http::Shape::page}});
   const std::vector<http::Property> body = {
       {"name", "string", "Name of the key."},
-      {"role", "string", "\"administrator\" (default), \"viewer\" or \"consumer\"."},
+      {"role", "string", "\"administrator\", \"viewer\" (default) or \"consumer\"."},
       {"categories", "array", "Patterns for the categories that a consumer may read."},
       {"desc", "string", "Description."},
       {"expired_at", "string", "End of the key; default \"infinity\"."},
@@ -293,7 +293,7 @@ void ApiLogin::list_keys(const http::ExchangePtr& exchange) const {
 void ApiLogin::add_key(const http::ExchangePtr& exchange) {
   const json::value parsed = parse_json(exchange->body());
   if (!parsed.is_object()) return refuse_key(exchange, 400, "BAD_REQUEST", "the body must be a JSON object");
-  ApiKey key{.role = Role::administrator, .created_at = loop_.wall_now()};
+  ApiKey key{.role = Role::viewer, .created_at = loop_.wall_now()};
   if (const auto read = read_key(parsed.get_object(), key.created_at, key); !read)
     return refuse_key(exchange, 400, "BAD_REQUEST", read.error().detail);
   const std::string name = find_text(parsed.get_object(), "name").value_or("");

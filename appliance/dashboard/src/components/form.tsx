@@ -82,13 +82,22 @@ export const optionsOf = (choices: Choices) =>
     </option>
   ));
 
-export function Select({ label, name, choices }: { label: string; name: string; choices: Choices }) {
+interface SelectProps {
+  label: string;
+  name: string;
+  choices: Choices;
+  /** The present value. It becomes the first choice, so that a form which is only confirmed changes nothing. */
+  present?: string;
+}
+
+export function Select({ label, name, choices, present }: SelectProps) {
+  const isPresent = ([value]: Choices[number]) => value === present;
   const id = useId();
   return (
     <div class="field">
       <label for={id}>{label}</label>
       <select id={id} name={name}>
-        {optionsOf(choices)}
+        {optionsOf([...choices.filter(isPresent), ...choices.filter((one) => !isPresent(one))])}
       </select>
     </div>
   );

@@ -44,7 +44,7 @@ export function Accounts() {
   );
 }
 
-function AccountActions({ username }: Account) {
+function AccountActions({ username, role }: Account) {
   const path = escaped`/accounts/${username}`;
   return (
     <>
@@ -54,7 +54,7 @@ function AccountActions({ username }: Account) {
         run={(value) => change("PUT", path, { role: value("role") })}
         done={t.saved}
       >
-        <RoleField />
+        <RoleField present={role} />
       </Action>
       <Action
         label={t.setPassword}

@@ -15,8 +15,8 @@ export const ROLE_COLUMN: Column<{ role: Role | "consumer" }> = {
   cell: ({ role }) => (role === "consumer" ? t.consumer : ROLE_TITLES[role]),
 };
 
-export const RoleField = ({ more = [] }: { more?: Choices }) => (
-  <Select label={t.role} name="role" choices={[...Object.entries(ROLE_TITLES), ...more]} />
+export const RoleField = ({ more = [], present }: { more?: Choices; present?: Role }) => (
+  <Select label={t.role} name="role" choices={[...Object.entries(ROLE_TITLES), ...more]} present={present} />
 );
 
 export function ExpiryField({ seconds }: { seconds: number[] }) {

@@ -51,7 +51,7 @@ export function Users() {
   );
 }
 
-function UserActions({ user_id, is_superuser }: User) {
+function UserActions({ user_id }: User) {
   const path = PATH + escaped`/${user_id}`;
   return (
     <>
@@ -59,7 +59,7 @@ function UserActions({ user_id, is_superuser }: User) {
         label={t.setPassword}
         subject={user_id}
         effect={t.userEffect}
-        run={(value) => change("PUT", path, { password: value("password"), is_superuser })}
+        run={(value) => change("PUT", path, { password: value("password") })}
         done={t.saved}
       >
         <Password />
