@@ -52,7 +52,7 @@ void Alarms::update(std::vector<Alarm> present, WallTime now) {
 
 std::string take_table(std::string_view code, std::string& text) {
   const size_t begin = text.find('\n');
-  if (code != "peer_without_role" || begin == text.npos) return {};
+  if ((code != "peer_without_role" && code != "peer_without_table") || begin == text.npos) return {};
   std::string out;
   for (size_t at = begin; at < text.size();) {
     const size_t end = std::min(text.find('\n', at + 1), text.size());

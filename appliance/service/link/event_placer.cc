@@ -177,9 +177,17 @@ bool EventPlacer::looped(const event::Block& block) const {
   return event::has_passed(block, self_) && !returns_own_value(block, self_.id());
 }
 
+bool EventPlacer::passes_parked(const NodeId& sender, const event::Block& block) const {
+  const Peers* const peers = options_.peers;
+  return peers && peers->origin_decides(sender, block) && !parked_origins_.contains(sender, block) &&
+         peers->may_send(sender, block) &&
+         (block.kind != event::BlockKind::message || peers->may_publish(sender, block, block.topic)) &&
+         !options_.routes[options_.route_of(block.category)].parked_full(block.category, block.topic);
+}
+
 std::string_view EventPlacer::parking_reason(const NodeId& sender, const std::set<std::string>* list,
                                              const event::Block& block) const {
-  if (!list || block.gap) return {};
+  if (!list || block.gap || passes_parked(sender, block)) return {};
   if (list->contains(block.category)) return link::kParksCategory;
   if (block.kind != event::BlockKind::message) return {};
   const std::string entry = link::topic_entry(block.category, block.topic);
@@ -225,11 +233,13 @@ void EventPlacer::place(const event::Block& block, link::Range at, PlacedEvents&
   if (auto fault = event::category_fault(block.category); !fault.empty())
     return reject(placed, at, block.events, std::string(fault));
   const NodeId& sender = placed.key.sender;
-  if (const std::string_view parks = parking_reason(sender, placed.parked, block); !parks.empty())
+  if (const std::string_view parks = parking_reason(sender, placed.parked, block); !parks.empty()) {
+    parked_origins_.add(sender, block);
     return reject(placed, at, 0, std::string(parks));  // they will come again, so they are not counted
-  if (options_.peers && !options_.peers->may_send(sender, block.category)) {
+  }
+  if (options_.peers && !options_.peers->may_send(sender, block)) {
     event::Block test = block;
-    test.category = event::is_self_test(block) ? options_.peers->test_category(sender, block.category) : "";
+    test.category = event::is_self_test(block) ? options_.peers->test_category(sender, block) : "";
     if (test.category.empty()) return reject(placed, at, block.events, "its sender may not send this category");
     return place_unseen(test, at, placed);
   }
@@ -256,7 +266,7 @@ void EventPlacer::place_state(const event::Block& block, link::Range at, PlacedE
   const NodeId& sender = placed.key.sender;
   const Peers* const peers = options_.peers;
   if (block.events != 0 || !event::category_fault(block.category).empty() ||
-      (peers && !peers->may_send(sender, block.category)) || !options_.routes[options_.route_of(block.category)].log)
+      (peers && !peers->may_send(sender, block)) || !options_.routes[options_.route_of(block.category)].log)
     return placed.end_here(at);
   if (!peers) return place_unseen(block, at, placed);
   if (const auto value = event::unwrap_value(block); value && !peers->may_publish(sender, block, value->message.topic))

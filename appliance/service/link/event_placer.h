@@ -19,6 +19,7 @@
 #include "service/events/intake_totals.h"
 #include "service/events/seen_events.h"
 #include "service/link/category_shares.h"
+#include "service/link/parked_origins.h"
 #include "service/link/peers.h"
 #include "service/link/pending_far_acks.h"
 #include "store/chunk/files_sink.h"
@@ -42,7 +43,7 @@ struct IntakeOptions {
   Duration stream_ttl = limits::kStreamTtl;          // unused streams are deleted after this time
   SeenEvents* seen = nullptr;                        // null: an event that arrives on two paths is stored twice
   CategoryShares* shares = nullptr;                  // null: one peer may create all categories of the files sink
-  const Peers* peers = nullptr;  // null: links without TLS; their peers may send and relay all events
+  Peers* peers = nullptr;  // null: links without TLS; their peers may send and relay all events
   size_t far_ranges_max = link::ReceiverStreams::kFarRangesMax;  // per peer; at the maximum its streams are held
   std::string name{};                                            // of this node
   port::TallySink* tallies = nullptr;
@@ -116,6 +117,7 @@ class EventPlacer {
 
  private:
   void place(const event::Block& block, link::Range at, PlacedEvents& placed);
+  bool passes_parked(const NodeId& sender, const event::Block& block) const;
   void place_state(const event::Block& block, link::Range at, PlacedEvents& placed);
   void place_certified(event::Block block, link::Range at, PlacedEvents& placed);
   void adopt(const event::Block& block, link::Range at, PlacedEvents& placed);
@@ -145,6 +147,7 @@ class EventPlacer {
   const StreamId followers_;  // ingress stream of follow()
   uint64_t next_follower_ = 0;
   uint64_t adopted_events_ = 0;
+  ParkedOrigins parked_origins_;
 };
 
 }  // namespace ph::relay

@@ -57,11 +57,12 @@ std::optional<link::Denial> HoldCheck::denial_of(const link::StreamKey& key, con
   const bool parks = !client || client->parks;
   if (!placer_.parking_reason(key.sender, client && parks ? client->parks->of(key.stream) : nullptr, block).empty())
     return std::nullopt;
-  if (const Peers* const peers = options_.peers) {
-    if (!peers->may_send(key.sender, block.category))
-      return parks ? std::optional(link::Denial::category) : std::nullopt;
-    if (block.kind == event::BlockKind::message && !peers->may_publish(key.sender, block, block.topic))
-      return parks ? std::optional(link::Denial::topic) : std::nullopt;
+  if (Peers* const peers = options_.peers) {
+    const bool category = !peers->may_send(key.sender, block);
+    if (category || (block.kind == event::BlockKind::message && !peers->may_publish(key.sender, block, block.topic))) {
+      peers->note_denial(key.sender, block);
+      return parks ? std::optional(category ? link::Denial::category : link::Denial::topic) : std::nullopt;
+    }
   }
   const IntakeRoute& route = options_.routes[options_.route_of(block.category)];
   return route.parked_full(block.category, block.topic) ? std::optional(link::Denial::backlog) : std::nullopt;
@@ -70,7 +71,7 @@ std::optional<link::Denial> HoldCheck::denial_of(const link::StreamKey& key, con
 std::optional<HoldReasons> HoldCheck::denial_in(const link::StreamKey& key, const link::Events& events,
                                                 const std::shared_ptr<IntakeClient>& client) const {
   const Peers* const peers = options_.peers;
-  if (!(peers && (peers->limits_categories(key.sender) || peers->limits_topics())) &&
+  if (!(peers && peers->restricts()) &&
       std::ranges::none_of(options_.routes, [](const IntakeRoute& route) { return route.has_parked(); }))
     return std::nullopt;
   std::optional<HoldReasons> found;

@@ -21,17 +21,26 @@ std::vector<PeerRule> peer_rules(const settings::Receiver& from) {
   return out;
 }
 
-/// The text ends with the table that admits the certificate, unless its name would be a mask or is not printable.
+/// Appends the table for a certificate to the text of an alarm, unless its name would be a mask or is not printable.
+void append_table(std::string& text, const std::string& name, std::string_view introduction) {
+  if (name.contains('*') || printable(name) != name) return;
+  text.append(introduction).append(" with the following table at the end of its configuration");
+  text += "\n[[receiver.peer]]\nname = ";
+  append_json_string(text, name);  // also a string of TOML
+}
+
 void add_missing_role(Conditions& to, const std::string& name) {
   std::string text =
       "links are refused, and the events wait at their sender, because the certificate has no role. If it belongs to a "
       "node, issue a new one with `posthouse pki issue --role node`";
-  if (!name.contains('*') && printable(name) == name) {
-    text +=
-        ", or reload this node with the following table at the end of its configuration\n[[receiver.peer]]\nname = ";
-    append_json_string(text, name);  // also a string of TOML
-  }
+  append_table(text, name, ", or reload this node");
   to.push_back({"peer_without_role", "certificate " + name, std::move(text)});
+}
+
+void add_missing_table(Conditions& to, const std::string& name) {
+  std::string text = "its events wait, because other senders are restricted and no [[receiver.peer]] matches this name";
+  append_table(text, name, ". To admit all its events, reload this node");
+  to.push_back({"peer_without_table", "certificate " + printable(name), std::move(text)});
 }
 
 }  // namespace
@@ -138,8 +147,10 @@ void LinkInput::add_conditions(Conditions& to) const {
     to.push_back(
         {"node_id_twice", "node " + t.node.hex(),
          t.one + " and " + t.other + " have the same node id and take each other's place: was a data_dir copied?"});
-  if (peers_)
+  if (peers_) {
     for (const std::string& name : peers_->without_role()) add_missing_role(to, name);
+    for (const std::string& name : peers_->without_table()) add_missing_table(to, name);
+  }
   if (const std::string peers = shares_ ? shares_->refused() : ""; !peers.empty())
     to.push_back({"peer_categories_refused", "receiver.dir",
                   "new categories of " + peers + " go to dead letters there, because these peers have brought " +

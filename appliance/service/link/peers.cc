@@ -10,6 +10,7 @@
 #include "base/name.h"
 #include "base/stored_records.h"
 #include "codec/event/origin_name.h"
+#include "codec/event/retained_state.h"
 #include "codec/event/self_test.h"
 #include "codec/mqtt/text.h"
 
@@ -47,6 +48,30 @@ bool has_topics(const PeerRule& rule) {
   return !rule.topics.empty();
 }
 
+bool is_restricted(const PeerRule& rule) {
+  return has_topics(rule) || !rule.categories.empty();
+}
+
+/// A missing table restricts nothing here.
+bool grants_category(const PeerRule* rule, std::string_view category) {
+  return !rule || rule->categories.empty() ||
+         std::ranges::any_of(rule->categories, [&](const std::string& mask) { return mask_matches(mask, category); });
+}
+
+using RefusedNames = std::map<std::string, Instant>;
+
+void note_refused(RefusedNames& names, const std::string& name, Instant now) {
+  std::erase_if(names, [&](const auto& refused) { return now - refused.second > Peers::kWithoutRoleFor; });
+  if (names.size() < Peers::kWithoutRoleMax || names.contains(name)) names[name] = now;
+}
+
+std::vector<std::string> recently_refused(const RefusedNames& names, Instant now) {
+  std::vector<std::string> out;
+  for (const auto& [name, refused] : names)
+    if (now - refused <= Peers::kWithoutRoleFor) out.push_back(name);
+  return out;
+}
+
 /// Returns true if a filter matches the topic, with `name` for {node}. A name with a wildcard or a slash would widen
 /// the filter, so it only matches filters without {node}.
 bool any_filter_matches(const std::vector<std::string>& filters, std::string_view name, std::string_view topic) {
@@ -56,12 +81,16 @@ bool any_filter_matches(const std::vector<std::string>& filters, std::string_vie
   });
 }
 
+bool grants_filter(const PeerRule* rule, std::string_view name, std::string_view topic) {
+  return !rule || !has_topics(*rule) || any_filter_matches(rule->topics, name, topic);
+}
+
 }  // namespace
 
 Peers::Peers(std::vector<PeerRule> rules, port::Loop& loop, port::KeyedStore& store, commit::Committer& committer,
              const RequestDesk* desk)
     : rules_(std::move(rules)),
-      restricts_topics_(std::ranges::any_of(rules_, has_topics)),
+      restricts_(std::ranges::any_of(rules_, is_restricted)),
       loop_(loop),
       store_(store),
       committer_(committer),
@@ -95,10 +124,11 @@ Result<> Peers::load() {
 void Peers::configure(std::vector<PeerRule> rules) {
   rules_ = std::move(rules);
   fixed_names_ = fixed_names_of(rules_);
-  restricts_topics_ = std::ranges::any_of(rules_, has_topics);
+  restricts_ = std::ranges::any_of(rules_, is_restricted);
   ++revision_;
   for (auto& [node, owner] : owners_) owner.rule = rule_of(owner.name);
   std::erase_if(without_role_, [this](const auto& refused) { return named(refused.first); });
+  without_table_.clear();  // a stream that is still held brings its name back
 }
 
 bool Peers::named(std::string_view name) const {
@@ -106,17 +136,17 @@ bool Peers::named(std::string_view name) const {
                              [&](const PeerRule& r) { return names_some(r.name) && mask_matches(r.name, name); });
 }
 
-void Peers::note_without_role(const std::string& name) {
-  const Instant now = loop_.now();
-  std::erase_if(without_role_, [&](const auto& refused) { return now - refused.second > kWithoutRoleFor; });
-  if (without_role_.size() < kWithoutRoleMax || without_role_.contains(name)) without_role_[name] = now;
+std::vector<std::string> Peers::without_role() const {
+  return recently_refused(without_role_, loop_.now());
 }
 
-std::vector<std::string> Peers::without_role() const {
-  std::vector<std::string> out;
-  for (const auto& [name, refused] : without_role_)
-    if (loop_.now() - refused <= kWithoutRoleFor) out.push_back(name);
-  return out;
+void Peers::note_denial(const NodeId& sender, const event::Block& block) {
+  if (const std::string_view name = parties_of(sender, block).unlisted(); !name.empty())
+    note_refused(without_table_, std::string(name), loop_.now());
+}
+
+std::vector<std::string> Peers::without_table() const {
+  return recently_refused(without_table_, loop_.now());
 }
 
 const PeerRule* Peers::rule_of(std::string_view name) const {
@@ -131,7 +161,7 @@ std::string Peers::refusal(const port::Peer& peer) {
   if (peer.certificate_role == port::CertificateRole::edge && desk_ && desk_->revoked(peer.certificate_key))
     return "the key of gateway '" + name + "' is revoked";
   if (peer.certificate_role == port::CertificateRole::none && !named(name)) {
-    note_without_role(name);
+    note_refused(without_role_, name, loop_.now());
     return "certificate '" + name + "' has no role: issue a new one with `posthouse pki issue DIR " + name +
            " --role node`, or add a table [[receiver.peer]] with name = \"" + name +
            "\" to the receiver's configuration";
@@ -215,19 +245,62 @@ std::string_view Peers::certified_name(const NodeId& sender, const event::Block&
   return !known.empty() && event::fits_origin_mark(block, known) ? known : std::string_view();
 }
 
+/// The word of an untrusted relay about an origin proves nothing, so its events are still stored under its own name.
+/// But it gains no more by it than the rights of a listed node, and the honest ones keep working without a table.
+Peers::Parties Peers::parties_of(const NodeId& sender, const event::Block& block) const {
+  const auto found = owners_.find(sender);
+  if (found == owners_.end()) return {};
+  const Owner& from = found->second;
+  Parties out{from.name, from.name, from.rule, from.rule};
+  if (sender == block.id.origin || from.edge) return out;
+  if (may_relay(sender, block.id.origin))
+    out.origin = certified_name(sender, block);
+  else if (!block.node_name.empty() && event::fits_origin_mark(block, block.node_name))
+    out.origin = block.node_name;
+  out.of_origin = out.origin.empty() ? nullptr : rule_of(out.origin);
+  return out;
+}
+
+/// The `categories` or `topics` of a relay are the written limit for the unlisted nodes behind it.
+std::string_view Peers::Parties::unlisted() const {
+  return of_origin || (of_sender && is_restricted(*of_sender)) ? std::string_view() : origin;
+}
+
+bool Peers::origin_decides(const NodeId& sender, const event::Block& block) const {
+  if (!restricts_) return false;
+  const PeerRule* const rule = parties_of(sender, block).of_sender;
+  if (rule && is_restricted(*rule)) return false;
+  return sender != block.id.origin || (rule && !rule->relays.empty());
+}
+
+bool Peers::may_send(const NodeId& sender, const event::Block& block) const {
+  // The report of a gap has no content, and a reject would hide the loss from the audit.
+  const bool report = block.gap && !event::is_self_test(block) && !event::is_retained_state(block);
+  if (!restricts_ || report) return may_send(sender, block.category);
+  const Parties parties = parties_of(sender, block);
+  if (!parties.unlisted().empty()) return block.kind == event::BlockKind::message && !block.gap;
+  return grants_category(parties.of_sender, block.category) && grants_category(parties.of_origin, block.category);
+}
+
 bool Peers::may_publish(const NodeId& sender, const event::Block& block, std::string_view topic) const {
-  return !restricts_topics_ || grants_topic(owner(sender), certified_name(sender, block), topic);
+  if (!restricts_) return true;
+  const Parties parties = parties_of(sender, block);
+  if (parties.origin.empty() || may_relay(sender, block.id.origin))
+    return grants_topic(parties.sender, parties.origin, topic);
+  // {node} in the table of an untrusted relay is that relay, whatever origin it names.
+  return parties.unlisted().empty() && grants_filter(parties.of_sender, parties.sender, topic) &&
+         grants_filter(parties.of_origin, parties.origin, topic);
 }
 
 bool Peers::grants_topic(std::string_view sender, std::string_view origin, std::string_view topic) const {
-  if (!restricts_topics_) return true;
-  const auto permits = [&](const PeerRule* rule) {
-    return !rule || !has_topics(*rule) || any_filter_matches(rule->topics, origin, topic);
-  };
-  const PeerRule* const of_sender = rule_of(sender);
-  // A gateway behind an older relay must not escape its grant by hiding its name. Only the relay's grant can admit it.
-  if (origin.empty()) return of_sender && has_topics(*of_sender) && permits(of_sender);
-  return permits(of_sender) && (origin == sender || permits(rule_of(origin)));
+  if (!restricts_) return true;
+  const Parties parties{sender, origin, rule_of(sender), origin.empty() ? nullptr : rule_of(origin)};
+  // A gateway must not escape its grant by hiding its name. Only the relay's grant can admit such a message.
+  if (origin.empty() && std::ranges::any_of(rules_, has_topics) &&
+      !(parties.of_sender && has_topics(*parties.of_sender)))
+    return false;
+  return parties.unlisted().empty() && grants_filter(parties.of_sender, origin, topic) &&
+         grants_filter(parties.of_origin, origin, topic);
 }
 
 bool Peers::may_relay(const NodeId& sender, const NodeId& origin) const {
@@ -246,28 +319,26 @@ bool Peers::may_ask_for(const port::Peer& peer, std::string_view origin) const {
          std::ranges::any_of(rule->relays, [&](const std::string& mask) { return mask_matches(mask, origin); });
 }
 
-std::string Peers::test_category(const NodeId& sender, std::string category) const {
-  const auto it = owners_.find(sender);
-  const size_t word = category.find(event::kSelfTest);
-  if (it == owners_.end() || !it->second.rule || word == category.npos) return {};
-  category.replace(word, event::kSelfTest.size(), "*");
-  for (std::string allowed : it->second.rule->categories) {
-    for (size_t star = allowed.find('*'); star != allowed.npos; star = allowed.find('*'))
-      allowed.replace(star, 1, event::kSelfTest);
-    if (mask_matches(category, allowed) && event::category_fault(allowed).empty()) return allowed;
-  }
+std::string Peers::test_category(const NodeId& sender, const event::Block& test) const {
+  const Parties parties = parties_of(sender, test);
+  std::string route = test.category;
+  const size_t word = route.find(event::kSelfTest);
+  if (word == route.npos) return {};
+  route.replace(word, event::kSelfTest.size(), "*");
+  for (const PeerRule* const rule : {parties.of_origin, parties.of_sender})
+    for (std::string allowed : rule ? rule->categories : std::vector<std::string>()) {
+      for (size_t star = allowed.find('*'); star != allowed.npos; star = allowed.find('*'))
+        allowed.replace(star, 1, event::kSelfTest);
+      if (mask_matches(route, allowed) && event::category_fault(allowed).empty() &&
+          grants_category(parties.of_origin, allowed) && grants_category(parties.of_sender, allowed))
+        return allowed;
+    }
   return {};
 }
 
-bool Peers::limits_categories(const NodeId& sender) const {
-  const auto it = owners_.find(sender);
-  return it != owners_.end() && it->second.rule && !it->second.rule->categories.empty();
-}
-
 bool Peers::may_send(const NodeId& sender, std::string_view category) const {
-  if (!limits_categories(sender)) return true;
-  return std::ranges::any_of(owners_.at(sender).rule->categories,
-                             [&](const std::string& mask) { return mask_matches(mask, category); });
+  const auto it = owners_.find(sender);
+  return it == owners_.end() || grants_category(it->second.rule, category);
 }
 
 }  // namespace ph::relay

@@ -8,6 +8,11 @@
 //     rule with `node_id` overrides this, for example after a node was renamed.
 //   - An event of an origin that the peer may not relay is stored under the identity of that peer (EventPlacer::adopt).
 //
+// As soon as one table has `categories` or `topics`, a node without a table may send nothing of its own. Its link
+// stays, because a second datacenter needs it for revocations, and a relay for plans and for the events of listed
+// nodes. An event has to pass the tables of both its sender and its origin, so that a detour over a relay gains
+// nothing.
+//
 // Store, p/<16 bytes of the node id>: u8 version 1, sized certificate name, varint last HELLO (Unix seconds, updated
 // once a day). Bound: kIdsPerName ids for each name; the one that was used longest ago is removed.
 // docs/peers.md explains the rules.
@@ -68,11 +73,15 @@ class Peers {
   bool may_relay(const NodeId& sender, const NodeId& origin) const;
   /// Returns true if a peer may pass on the requests of the node with this name.
   bool may_ask_for(const port::Peer& peer, std::string_view origin) const;
+  /// Returns true unless the sender's own table has `categories` without this one.
   bool may_send(const NodeId& sender, std::string_view category) const;
-  /// Returns false if may_send() is true for each category.
-  bool limits_categories(const NodeId& sender) const;
-  /// Returns false if may_publish() is true for each message.
-  bool limits_topics() const { return restricts_topics_; }
+  /// Returns true if the tables of sender and origin permit the category of a block. A message that lacks a table is
+  /// denied by may_publish() instead, so that it delays only its own topic.
+  bool may_send(const NodeId& sender, const event::Block& block) const;
+  /// Returns false if may_send() and may_publish() are always true.
+  bool restricts() const { return restricts_; }
+  /// Returns true if the sender is a relay without a restriction of its own. The origin's table then decides.
+  bool origin_decides(const NodeId& sender, const event::Block& block) const;
   /// Returns the certified name of the node where a block from `sender` has entered: the sender's own, or the one that
   /// a trusted relay has verified. Empty if that relay brings none. The result may refer to the block.
   std::string_view certified_name(const NodeId& sender, const event::Block& block) const;
@@ -83,7 +92,7 @@ class Peers {
   bool grants_topic(std::string_view sender, std::string_view origin, std::string_view topic) const;
   /// A self-test has the word "self-test" in its category where its route has a wildcard. Returns a category of that
   /// route which the sender may send; empty if there is none.
-  std::string test_category(const NodeId& sender, std::string category) const;
+  std::string test_category(const NodeId& sender, const event::Block& test) const;
   /// Returns the certificate name that owns the id; empty if none does.
   std::string_view owner(const NodeId& node) const;
   /// Returns the name that a rule's `node_id` gives to the id, or else owner(). The first also names a node behind a
@@ -94,6 +103,10 @@ class Peers {
   /// Returns the names of the certificates that were recently refused because they have no role. A name leaves the list
   /// when a rule names it, or when it connects with a role.
   std::vector<std::string> without_role() const;
+  /// Notes a denied block for without_table(), if a missing table is the reason.
+  void note_denial(const NodeId& sender, const event::Block& block);
+  /// Returns the names of the nodes whose events were recently denied because no table matches them.
+  std::vector<std::string> without_table() const;
   /// Returns null if no rule matches the name.
   const PeerRule* rule_of(std::string_view name) const;
 
@@ -104,14 +117,24 @@ class Peers {
     const PeerRule* rule = nullptr;  // the rule for the name; null: none
     bool edge = false;               // the role of its last certificate
   };
+  /// The names and tables that decide about a block.
+  struct Parties {
+    std::string_view sender;
+    std::string_view origin;  // empty: a relay brings no name
+    const PeerRule* of_sender = nullptr;
+    const PeerRule* of_origin = nullptr;
+
+    /// Returns the name that would need a table; empty if none does.
+    std::string_view unlisted() const;
+  };
+  Parties parties_of(const NodeId& sender, const event::Block& block) const;
   bool named(std::string_view name) const;
-  void note_without_role(const std::string& name);
   void own(const NodeId& node, const std::string& name);
   void remove_oldest(const NodeId& kept, const std::string& name, port::WriteBatch& entries);
 
   std::vector<PeerRule> rules_;
   uint64_t revision_ = 0;
-  bool restricts_topics_;  // any rule does
+  bool restricts_;  // any rule has categories or topics
   port::Loop& loop_;
   port::KeyedStore& store_;
   commit::Committer& committer_;
@@ -119,6 +142,7 @@ class Peers {
   std::unordered_map<NodeId, Owner> owners_;
   std::map<std::string, std::string_view> fixed_names_;  // of the rules with `node_id`, by that id
   std::map<std::string, Instant> without_role_;          // the time of the last refusal
+  std::map<std::string, Instant> without_table_;         // likewise, and with the same limits
 };
 
 }  // namespace ph::relay
