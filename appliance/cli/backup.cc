@@ -13,11 +13,13 @@
 #include <memory>
 
 #include "base/base64.h"
+#include "base/stored_records.h"
 #include "cli/cli.h"
 #include "cli/config.h"
 #include "cli/helper.h"
 #include "cli/node.h"
 #include "codec/json/read.h"
+#include "host/archive/access_list.h"
 #include "host/archive/archive.h"
 #include "host/archive/backup.h"
 #include "host/archive/output_file.h"
@@ -132,6 +134,7 @@ struct ReadBackup {
   json::object manifest;
   uint64_t pages = 0;
   std::string consumers;
+  host::AccessList access;
 };
 
 /// Adds the paths of the files, which the manifest has.
@@ -161,12 +164,14 @@ Result<ReadBackup> read_backup(const BackupOptions& o, int descriptor) {
     if (name.starts_with(kMachineEntries))
       out.files.machine.push_back({name.substr(kMachineEntries.size()), 0640, std::move(bytes)});
     if (!name.starts_with("records/") || o.consumers_only) return {};
+    PH_TRY(out.access.add_records(bytes));
     PH_ASSIGN(const host::Descriptor page, descriptor_of(bytes));
     PH_TRY(perform_backup(o, "restore.page", {{"number", ++out.pages}}, page.get()));
     return {};
   };
   PH_ASSIGN(out.manifest, host::read_archive("backup", body, take));
   PH_TRY(name_files(out.manifest, out.files.files));
+  out.access.add_files(out.files, host::config_directory(o.path()));
   return out;
 }
 
@@ -194,6 +199,24 @@ Result<> restore_consumers(const BackupOptions& o, const std::string& bytes) {
   return {};
 }
 
+/// Returns what the node has now. A part that cannot be read counts as empty, because a restore may be its repair.
+host::AccessList present_access(const BackupOptions& o) {
+  host::AccessList out;
+  if (const auto document = perform_backup(o, "backup.files", {}))
+    if (const auto files = host::node_files_of(*document)) out.add_files(*files, host::config_directory(o.path()));
+  for (auto page = next_page(o, {});
+       page && out.add_records(page->records) && page->next.starts_with(stored::kLastingRows);)
+    page = next_page(o, to_hex(page->next));
+  return out;
+}
+
+void add_list(host::HelperAnswer& answer, const char* member, const char* title,
+              const std::vector<std::string>& names) {
+  answer.document[member] = json::value_from(names);
+  if (!names.empty()) answer.text += fmt::format("\n{}:", title);
+  for (const std::string& name : names) answer.text += "\n  " + name;
+}
+
 int restore(const BackupOptions& o) {
   const host::Descriptor file(o.file == "-" ? ::dup(STDIN_FILENO) : ::open(o.file.c_str(), O_RDONLY | O_CLOEXEC));
   if (!file.open()) return report_error(kInvalid, fail_errno(kBackupFailed, o.file, errno).error());
@@ -202,6 +225,7 @@ int restore(const BackupOptions& o) {
   // First, because the restored configuration starts the retention even before it is confirmed.
   if (const Result<> added = restore_consumers(o, read->consumers); !added) return report_error(kFailed, added.error());
   if (o.consumers_only) return print({kDone, "restored the named consumers", {}}, o.json);
+  const host::AccessList present = present_access(o);
   const auto body = descriptor_of(json::serialize(host::to_json(read->files)));
   if (!body) return report_error(kFailed, body.error());
   host::HelperAnswer answer =
@@ -223,6 +247,10 @@ int restore(const BackupOptions& o) {
         "\nUsers, rules, bans, retained messages and the machine's keys are not restored yet. After `posthouse config "
         "confirm`, run the "
         "same command again with --no-confirm.";
+  add_list(answer, "credentials", "The backup brings back these credentials; remove those that must stay invalid",
+           read->access.credentials_beyond(present));
+  add_list(answer, "ended_restrictions", "The backup lacks these restrictions; add those again that you still need",
+           read->pages > 0 ? present.restrictions_beyond(read->access) : std::vector<std::string>());
   if (flag_field(answer.document, "temporary_certificate"))
     answer.text +=
         "\nThe backup has no private key, and no peer accepts the temporary certificate of this node. At the "

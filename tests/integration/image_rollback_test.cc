@@ -13,7 +13,7 @@ namespace ph::update {
 namespace {
 
 constexpr const char* kRule = "[[broker.acl]]\npermission = \"deny\"\ntopics = [\"secret/#\"]\n";
-constexpr const char* kNewKey = "[cluster]\npeer_timeout = \"2s\"\n";
+constexpr const char* kNewKey = "[broker.jwt]\nsecret = \"0123456789abcdef0123456789abcdef\"\nno_audience = true\n";
 
 /// systemd without a node.
 class IdleService final : public host::Service {
@@ -85,23 +85,37 @@ TEST_F(ImageRollback, keeps_changes_without_a_new_key) {
   EXPECT_EQ(file_after_boot(), text(kRule));
 }
 
-TEST_F(ImageRollback, names_the_feature_and_the_restrictions_that_end) {
+TEST_F(ImageRollback, keeps_the_rules_that_follow_a_new_key_and_names_the_rest) {
   apply("0.4.0", "");
   apply("0.5.0", kNewKey);
-  apply("0.5.0", std::string(kNewKey) + kRule);
+  apply("0.5.0", std::string(kNewKey) + kRule + "[log]\nlevel = \"debug\"\n");
   const host::HelperAnswer answer = roll_back();
-  EXPECT_EQ(answer.exit, 0);
-  EXPECT_EQ(answer.text,
-            "version 0.4.0 cannot read these enabled features:\n"
-            "  adjustable failure detection (cluster.peer_timeout, since 0.5.0)\n"
-            "version 0.4.0 starts with revision 1, so these keys change:\n"
-            "  broker.acl\n"
-            "these restrictions of access end:\n"
-            "  the changes of broker.acl\n"
-            "To keep all other keys, first remove the keys of these features with `posthouse config apply`.\n"
-            "version 0.4.0 starts at the next boot");
+  EXPECT_EQ(answer.exit, 0) << answer.text;
+  EXPECT_EQ(answer.document.at("revision"), 1);
+  EXPECT_EQ(answer.document.at("changed_keys"), boost::json::parse(R"(["broker.jwt.no_audience", "log.level"])"));
+  EXPECT_TRUE(answer.text.contains("tokens without an audience (broker.jwt.no_audience, since 0.5.0)")) << answer.text;
   EXPECT_EQ(starts_next(), "0.4.0");
-  EXPECT_EQ(file_after_boot(), text(""));
+  const std::string selected = file_after_boot();
+  EXPECT_TRUE(selected.contains("secret/#") && selected.contains("[broker.jwt]") && !selected.contains("no_audience"))
+      << selected;
+}
+
+TEST_F(ImageRollback, leaves_the_earlier_revision_to_a_rollback_of_the_configuration) {
+  apply("0.4.0", "");
+  apply("0.5.0", std::string(kNewKey) + kRule);
+  ASSERT_EQ(config("0.5.0").rollback(1, {}).exit, 0);
+  EXPECT_EQ(io::read_file(files_ / "posthouse.toml"), text(""));
+}
+
+TEST_F(ImageRollback, is_refused_if_the_rules_do_not_fit_the_earlier_revision) {
+  const std::string route =
+      "[[upstream]]\nname = \"dc\"\naddresses = [\"127.0.0.1:1\"]\n[[route]]\nname = \"all\"\nto = [\"dc\"]\n";
+  apply("0.4.0", route + "[receiver]\nlink = \"127.0.0.1:3706\"\n");
+  apply("0.5.0", route + kNewKey + kRule);  // closes the link, without which the earlier [receiver] is invalid
+  const host::HelperAnswer answer = roll_back();
+  EXPECT_EQ(answer.exit, 1);
+  EXPECT_EQ(answer.document.at("obstacles").at(0).at("code"), "access_rules") << answer.text;
+  EXPECT_EQ(starts_next(), "0.5.0");
 }
 
 TEST_F(ImageRollback, a_dry_run_lists_an_unconfirmed_restriction_and_changes_nothing) {
@@ -119,7 +133,7 @@ TEST_F(ImageRollback, needs_force_if_no_revision_is_readable) {
   const host::HelperAnswer answer = roll_back();
   EXPECT_EQ(answer.exit, 1);
   EXPECT_EQ(answer.document.at("code"), "update.unreadable_configuration");
-  EXPECT_EQ(answer.document.at("features").at(0).at("key"), "cluster.peer_timeout");
+  EXPECT_EQ(answer.document.at("features").at(0).at("key"), "broker.jwt.no_audience");
   EXPECT_EQ(starts_next(), "0.5.0");
   EXPECT_EQ(roll_back({{"force", true}}).exit, 0);
   EXPECT_EQ(starts_next(), "0.4.0");
@@ -143,7 +157,7 @@ TEST_F(ImageRollback, is_refused_while_lines_wait_for_a_target_that_the_older_re
   const std::string source = "[agent]\nmode = \"spool\"\ndir = \"" + files_ / "in" +
                              "\"\n[[upstream]]\nname = \"dc\"\naddresses = [\"127.0.0.1:1\"]\n";
   apply("0.4.0", source + "[[route]]\nname = \"all\"\nto = [\"dc\"]\n");
-  apply("0.5.0", source +
+  apply("0.5.0", source + kNewKey +
                      "[[upstream]]\nname = \"bus\"\nprotocol = \"kafka\"\naddresses = [\"kafka://127.0.0.1:2\"]\n"
                      "[[route]]\nname = \"all\"\nto = [\"dc\", \"bus\"]\n");
   std::filesystem::create_directories(files_ / "data");
@@ -184,7 +198,7 @@ TEST_F(ImageRollback, a_downgrade_has_the_same_check) {
   apply("0.5.0", kNewKey);
   const host::HelperAnswer answer = send_update(actions_, update, {.allow_downgrade = true});
   EXPECT_EQ(answer.exit, 0) << answer.text;
-  EXPECT_TRUE(answer.text.contains("adjustable failure detection")) << answer.text;
+  EXPECT_TRUE(answer.text.contains("tokens without an audience")) << answer.text;
   EXPECT_EQ(starts_next(), "0.4.0");
 }
 

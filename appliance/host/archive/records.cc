@@ -26,19 +26,6 @@ bool is_backed_up(ByteView key) {
   return std::ranges::any_of(kPrefixes, [&](std::string_view prefix) { return key.starts_with(prefix); });
 }
 
-/// Calls `visit(key, value)` for each record.
-template <class Visit>
-Result<> for_each_record(ByteView records, const Visit& visit) {
-  Reader in(records);
-  while (!in.at_end()) {
-    const ByteView key = in.sized();
-    const ByteView value = in.sized();
-    if (!in.ok() || !is_backed_up(key)) return fail(archive_errors::damaged, "the records cannot be read");
-    visit(key, value);
-  }
-  return {};
-}
-
 Result<> remove_records(port::KeyedStore& store) {
   for (const std::string_view prefix : kPrefixes)
     for (bool more = true; more;) {
@@ -99,6 +86,17 @@ Result<RecordsPage> read_page(port::KeyedStore& store, std::string_view from,
 }
 
 }  // namespace
+
+Result<> for_each_record(ByteView records, const std::function<void(ByteView key, ByteView value)>& visit) {
+  Reader in(records);
+  while (!in.at_end()) {
+    const ByteView key = in.sized();
+    const ByteView value = in.sized();
+    if (!in.ok() || !is_backed_up(key)) return fail(archive_errors::damaged, "the records cannot be read");
+    visit(key, value);
+  }
+  return {};
+}
 
 std::optional<std::string> key_of_hex(std::string_view text) {
   const auto key = from_hex(text);

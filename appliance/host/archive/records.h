@@ -35,6 +35,9 @@ std::string encode(const RecordsPage& page);
 /// Errors: archive.damaged.
 Result<RecordsPage> decode_records_page(std::string_view bytes);
 
+/// Calls `visit(key, value)` for each record of a page. Errors: archive.damaged.
+Result<> for_each_record(ByteView records, const std::function<void(ByteView key, ByteView value)>& visit);
+
 /// Returns the directory of a restore that waits for the next start.
 std::string waiting_restore(const std::string& data_dir);
 /// Makes such a restore of the store's own users, rules and bans, without retained messages. The store can then be

@@ -133,13 +133,13 @@ Result<> record_kept_removals(RevisionLog& log, const RollbackTarget& target, co
 /// Returns a warning for each new file that has no effect, and for each revocation list that no longer has one.
 std::string unused_file_warnings(const std::string& before, const std::string& after, const FileSet& files,
                                  const std::string& directory) {
-  const std::vector<ConfigFile> old = config_files(before, directory), named = config_files(after, directory);
+  const std::vector<ConfigFile> old = config_files(before, directory), named = possible_files(after, directory);
   std::string out;
   for (const auto& [name, bytes] : files)
     if (bytes && std::ranges::count(named, name, &ConfigFile::name) == 0)
       out += fmt::format("warning: {} has no effect until the configuration names it\n", name);
   for (const ConfigFile& file : old)
-    if (file.kind == ConfigFile::Kind::revocations &&
+    if (file.kind == ConfigFile::Kind::revocations && !file.implied &&
         std::ranges::count(named, file.key, &ConfigFile::key) < std::ranges::count(old, file.key, &ConfigFile::key) &&
         std::ranges::count(named, file.path, &ConfigFile::path) < std::ranges::count(old, file.path, &ConfigFile::path))
       out += fmt::format("warning: without {}, the revocations of {} no longer apply\n", file.key, file.path);
@@ -491,7 +491,9 @@ Result<> ConfigChange::take_back(RevisionLog& log, RevisionState state, bool at_
   PH_TRY(log.save());
   if (const auto recorded = record_kept_removals(log, earlier, directory_, version_); !recorded)
     log_error("removals_not_recorded", {{"error", recorded.error().to_string()}});
-  log_warn("configuration_reverted", {{"revision", pending.revision}, {"now", pending.previous}});
+  log_warn("configuration_reverted", {{"revision", pending.revision},
+                                      {"now", pending.previous},
+                                      {"access_undone", join_texts(access_differences(now, previous))}});
   service_.cancel_revert(pending.revision);
   return used;
 }
@@ -520,8 +522,11 @@ HelperAnswer ConfigChange::revert(std::optional<uint64_t> revision) {
     return refusal(kFailed, "no change waits for confirmation");
   }
   const uint64_t number = pending->revision, previous = pending->previous;
+  const std::string unconfirmed = read_current();
   if (const auto back = take_back(*log, RevisionState::reverted, false); !back) return failure(back.error());
   std::string text = fmt::format("revision {} was taken back; revision {} is in use", number, log->current());
+  if (const auto undone = access_differences(unconfirmed, read_current()); !undone.empty())
+    text += "\nThis undoes its changes of access: " + join_texts(undone);
   if (log->current() != previous)
     text += fmt::format("\nIt keeps the {}. If they were a mistake: posthouse config rollback {} --restore-credentials",
                         log->find(log->current())->origin, previous);
@@ -561,6 +566,7 @@ HelperAnswer ConfigChange::preview_boot(const std::string& version) {
   VersionChange next{.version = version, .file = read_current()};
   // A full disk or another change must not prevent a rollback. An edit then stays unknown, and boot() skips it.
   auto locked = open(kLockWait);
+  if (locked) correct_fallback_revision(*locked);  // for an edit of the file, which no confirmation has followed
   const RevisionLog log = locked ? std::move(*locked) : RevisionLog::read(directory_ + "/revisions");
   const uint64_t held = log.pending() ? log.pending()->previous : revision_in_file(next.file, log);
   next.revision = revision_for(version, held, log);
@@ -568,6 +574,7 @@ HelperAnswer ConfigChange::preview_boot(const std::string& version) {
   next.overlay = io::read_position(next.file).value_or(config::Position{}).overlay;
   HelperAnswer answer = effects_of(next, features());
   add_data_check(next, answer);
+  add_access_check(next, log.text(held).value_or(next.file), features(), answer);
   return answer;
 }
 

@@ -170,6 +170,17 @@ Result<> RevisionLog::replace_text(uint64_t number, std::string_view text) {
   return replace_file(path_of(number), text, {0600, ::geteuid(), ::getegid()});
 }
 
+Result<> RevisionLog::correct_text(uint64_t number, std::string_view text) {
+  PH_ASSIGN(const std::string first, first_text(number));
+  PH_TRY(replace_file(first_path(number), first, {0600, ::geteuid(), ::getegid()}));
+  return replace_text(number, text);
+}
+
+Result<std::string> RevisionLog::first_text(uint64_t number) const {
+  const bool corrected = find(number) && ::access(first_path(number).c_str(), F_OK) == 0;
+  return corrected ? io::read_config_text(first_path(number)) : text(number);
+}
+
 void RevisionLog::set_state(uint64_t number, RevisionState state) {
   for (Revision& r : revisions_)
     if (r.number == number) r.state = state;
@@ -212,7 +223,7 @@ Result<> RevisionLog::save() {
                           {"revisions", std::move(rows)}};
   PH_TRY(replace_file(directory_ + "/state.json", json::serialize(root), {0600, ::geteuid(), ::getegid()}));
   for (const uint64_t number : removed)
-    for (const std::string& path : {path_of(number), files_path(number)}) ::unlink(path.c_str());
+    for (const std::string& path : {path_of(number), files_path(number), first_path(number)}) ::unlink(path.c_str());
   return {};
 }
 

@@ -1,7 +1,8 @@
 // RevisionLog: the numbered revisions of posthouse.toml, and the change that waits for confirmation.
 //
 // Files in <directory of posthouse.toml>/revisions/, mode 0700:
-//   <number>.toml  text of a revision; changed only to remove credentials (stored_credentials.h)
+//   <number>.toml  text of a revision; changed only to keep access rules current (stored_credentials.h)
+//   <number>.first the text before such a change, which `config rollback` returns to
 //   <number>.files the files that it has changed (file_history.h)
 //   state.json     {"schema": 1, "current": number, "version": text, "pending": null or
 //                   {"revision", "previous", "until_ms", "moves": [[route, target, route, target], ...]},
@@ -80,6 +81,10 @@ class RevisionLog {
   /// Stores the text durably as the next revision and returns its number. The state changes with the next save().
   Result<uint64_t> add(std::string_view text, Revision revision);
   Result<> replace_text(uint64_t number, std::string_view text);
+  /// Like replace_text(), but keeps the first text.
+  Result<> correct_text(uint64_t number, std::string_view text);
+  /// Like text(), without the changes of correct_text().
+  Result<std::string> first_text(uint64_t number) const;
   void set_state(uint64_t number, RevisionState state);
   void set_current(uint64_t number) { current_ = number; }
   void set_version(std::string version) { version_ = std::move(version); }
@@ -90,6 +95,7 @@ class RevisionLog {
  private:
   explicit RevisionLog(std::string directory) : directory_(std::move(directory)) {}
   std::string path_of(uint64_t number) const { return directory_ + "/" + std::to_string(number) + ".toml"; }
+  std::string first_path(uint64_t number) const { return directory_ + "/" + std::to_string(number) + ".first"; }
   bool load_state();
   void find_texts();
 

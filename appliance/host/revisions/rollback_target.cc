@@ -35,12 +35,6 @@ std::string rows_still_valid(const std::string& earlier, const std::string& pres
   return out;
 }
 
-bool verifies_clients(const ConfigFile& file) {
-  using Kind = ConfigFile::Kind;
-  return file.kind == Kind::jwt_secret || file.kind == Kind::jwt_key || file.kind == Kind::jwks ||
-         file.key == "listener.ca" || file.key == "input.ca" || file.key.starts_with("input.token.");
-}
-
 /// Returns true if each certificate of one CA file is in the other.
 bool has_all_certificates(std::string present, std::string earlier) {
   if (present == earlier) return true;
@@ -81,7 +75,7 @@ void correct_files(RollbackTarget& target, const std::string& directory, KeptFil
     const auto present = read_file(file.path, kNodeFilesMax);
     if (!present) continue;
     std::string next = earlier->second.value_or(*present);
-    if (kept == KeptFiles::verifiers && verifies_clients(file))
+    if (kept == KeptFiles::verifiers && file.verifies_clients())
       next = *present;
     else if (kept != KeptFiles::named && (file.kind == Kind::passwords || file.kind == Kind::psk))
       next = rows_still_valid(next, *present);
@@ -98,7 +92,7 @@ void correct_files(RollbackTarget& target, const std::string& directory, KeptFil
 Result<RollbackTarget> rollback_target(const RevisionLog& log, uint64_t revision, const std::string& directory,
                                        bool restore_credentials) {
   RollbackTarget out;
-  PH_ASSIGN(out.text, log.text(revision));
+  PH_ASSIGN(out.text, log.first_text(revision));
   PH_ASSIGN(out.files, files_at(log, revision, directory));
   // A later revision was never confirmed, so its credentials are new ones.
   const bool whole = restore_credentials || revision > log.current();

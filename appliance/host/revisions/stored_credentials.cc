@@ -1,60 +1,54 @@
 #include "host/revisions/stored_credentials.h"
 
-#include <ranges>
+#include <algorithm>
 
 #include "base/data_level.h"
 #include "base/log.h"
 #include "core/settings/credentials.h"
-#include "core/settings/tree.h"
+#include "core/settings/parse.h"
 #include "host/helper/durable_file.h"
 #include "host/inventory/admin_keys.h"
+#include "host/revisions/access_carrier.h"
 #include "host/revisions/features.h"
 #include "io/config_file.h"
 
 namespace ph::host {
 namespace {
 
-/// Release 0.1.0 cannot disable a user, so such a user gets a digest of zeros, which no password has.
-std::string with_locked_users(const std::string& text) {
-  settings::Value tree = settings::read_tree(text);
-  settings::Entry* const broker = tree.find("broker");
-  settings::Entry* const users = broker ? broker->value.find("user") : nullptr;
-  if (!users) return text;
-  settings::Value locked{.kind = settings::Value::Kind::string};
-  locked.text = "$7$100000$" + std::string(22, 'A') + "==$" + std::string(86, 'A') + "==";
-  for (settings::Value& user : users->value.items) {
-    const auto disables = [](const settings::Entry& entry) { return entry.key == "disabled" && entry.value.boolean; };
-    if (user.find("password_hash") && std::erase_if(user.entries, disables) > 0)
-      user.find("password_hash")->value = locked;
-  }
-  return settings::write_tree(std::move(tree));
-}
-
-void correct_fallback_revisions(RevisionLog& log) {
-  const auto present = log.text(log.current());
-  if (!present) return;
-  const Revision& current = *log.find(log.current());
-  std::string oldest = current.readable_from;
-  for (const Revision& r : std::views::reverse(log.revisions())) {
-    if (r.state != RevisionState::applied || !is_older(r.readable_from, oldest)) continue;
-    oldest = r.readable_from;
-    auto corrected = settings::keep_removals(log.text(r.number).value_or(""), *present);
-    if (corrected.kept.empty()) continue;
-    const auto too_new = [&] { return is_older(oldest, readable_from(corrected.text, current.version, features())); };
-    if (too_new()) corrected.text = with_locked_users(corrected.text);
-    if (too_new() || !log.replace_text(r.number, corrected.text))
-      log_warn("revision_kept_credentials", {{"revision", r.number}, {"version", oldest}});
-  }
+bool can_start(const std::string& text) {
+  // The remedy for an unsafe setting may be a key that the older release lacks.
+  return std::ranges::none_of(settings::parse(text, "posthouse").diagnostics, [](const settings::Diagnostic& d) {
+    return d.severity == settings::Severity::error && !d.unsafe;
+  });
 }
 
 }  // namespace
+
+void correct_fallback_revision(RevisionLog& log) {
+  const std::string_view version = level_name(kPreviousLevel);
+  const uint64_t confirmed = log.pending() ? log.pending()->previous : log.current();
+  uint64_t selected = confirmed;
+  for (const Revision& r : log.revisions())
+    if (r.state == RevisionState::applied && !is_older(version, r.readable_from)) selected = r.number;
+  const auto present = log.text(confirmed), stored = log.text(selected);
+  if (selected == confirmed || !present || !stored) return;
+  const auto starts = [&](const std::string& text) {
+    return can_start(text) && unreadable_features(text, version, features()).empty();
+  };
+  const std::string without_removed = settings::keep_removals(*stored, *present).text;
+  std::string corrected = with_access_of(without_removed, *present, version, features());
+  const bool whole = starts(corrected);
+  if (!whole) corrected = starts(without_removed) ? without_removed : *stored;
+  const bool written = corrected == *stored || log.correct_text(selected, corrected);
+  if (!whole || !written) log_warn("revision_lacks_access_rules", {{"revision", selected}, {"version", version}});
+}
 
 Result<> keep_revision(RevisionLog& log, uint64_t number) {
   log.set_pending({});
   log.set_state(number, RevisionState::applied);
   log.set_current(number);
   PH_TRY(log.save());
-  correct_fallback_revisions(log);
+  correct_fallback_revision(log);
   return {};
 }
 

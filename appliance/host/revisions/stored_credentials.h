@@ -1,5 +1,5 @@
-// Removes credentials from stored revisions. After a rollback of the system, the older release selects a revision by
-// itself and uses its text as it is, so the text has to be correct beforehand.
+// Keeps the access rules of stored revisions current. After a rollback of the system, the older release selects a
+// revision by itself and uses its text as it is, so the text has to be correct beforehand.
 #pragma once
 
 #include <string>
@@ -8,8 +8,11 @@
 
 namespace ph::host {
 
-/// Ends the pending state of a revision, and applies its removals to each one that an older release would select
-/// instead of it. A failure of the latter is only logged, because the change itself is complete.
+/// Gives the confirmed access rules and removals of credentials to the revision that the previous release would select
+/// instead of the confirmed one. A failure is only logged; `image rollback` then refuses.
+void correct_fallback_revision(RevisionLog& log);
+
+/// Ends the pending state of a revision, and calls the function above.
 Result<> keep_revision(RevisionLog& log, uint64_t number);
 
 /// Deletes an SSH key from system.admin_keys of all revisions, and of the configuration `file`.

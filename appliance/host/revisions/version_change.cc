@@ -6,8 +6,10 @@
 #include <vector>
 
 #include "base/data_level.h"
+#include "base/join.h"
 #include "core/settings/difference.h"
 #include "core/settings/inputs.h"
+#include "host/revisions/access_carrier.h"
 #include "host/revisions/refusal.h"
 
 namespace ph::host {
@@ -19,7 +21,7 @@ constexpr std::string_view kAccessKeys[] = {
     "listener", "input", "tls", "api", "system.admin_keys",
     "receiver.tls", "receiver.insecure_plain", "receiver.peer",
     "broker.authn", "broker.authz", "broker.acl", "broker.user", "broker.psk", "broker.jwt", "broker.http",
-    "broker.flapping_detect"};
+    "broker.realm", "broker.flapping_detect"};
 // clang-format on
 
 /// Returns true if a name from settings::differences() is one of kAccessKeys, a part of it, or the table above it.
@@ -112,6 +114,28 @@ HelperAnswer effects_of(const VersionChange& change, Features table) {
            {"features", std::move(listed.document["features"])},
            {"changed_keys", boost::json::array(changed.begin(), changed.end())},
            {"restrictions", boost::json::array(restrictions.begin(), restrictions.end())}}};
+}
+
+void add_access_check(const VersionChange& change, const std::string& confirmed, Features table, HelperAnswer& answer) {
+  if (!unreadable_features(change.next_file, change.version, table).empty()) return;  // it does not start at all
+  const std::string next = next_configuration(change, table);
+  const std::string lost = join_texts(
+      settings::differences(next, with_access_of(next, change.overlay.over(confirmed), change.version, table)));
+  if (lost.empty()) return;
+  constexpr const char* kEffect = "the older version would start without the present access rules";
+  constexpr const char* kRemedy = "Remove the keys that it cannot read, with `posthouse config apply`.";
+  answer.exit = kFailed;
+  answer.text += fmt::format("{}: {}\n    remedy: {}\n", kEffect, lost, kRemedy);
+  answer.document.at("obstacles")
+      .as_array()
+      .push_back(boost::json::object{
+          {"code", "access_rules"}, {"about", lost}, {"effect", kEffect}, {"remedy", kRemedy}, {"places", 1}});
+}
+
+std::vector<std::string> access_differences(std::string_view before, std::string_view after) {
+  std::vector<std::string> out = settings::differences(before, after);
+  std::erase_if(out, [](const std::string& key) { return !decides_access(key); });
+  return out;
 }
 
 }  // namespace ph::host

@@ -1,11 +1,13 @@
 // The effects on the configuration if another version starts on this machine, for `posthouse image rollback`.
 //
 // That version starts with the latest revision that it reads (ConfigChange::boot), and ignores stored cluster keys that
-// it cannot read. Both also take back all other keys that were changed with or after an unreadable key. Pure.
+// it cannot read. Both also take back other keys that were changed with or after an unreadable key; only the access
+// rules of the file are carried over (access_carrier.h). Pure.
 #pragma once
 
 #include <cstdint>
 #include <string>
+#include <vector>
 
 #include "host/helper/helper.h"
 #include "host/revisions/features.h"
@@ -34,5 +36,12 @@ HelperAnswer list_unreadable_features(const VersionChange& change, Features tabl
 ///   {"revision": number, "starts": bool, "features": [{"name", "since", "key", "restricts_access"}],
 ///    "changed_keys": [text], "restrictions": [text]}
 HelperAnswer effects_of(const VersionChange& change, Features table);
+
+/// Adds an obstacle to the answer if the version would start without access rules that it could read. `confirmed` is
+/// the text of posthouse.toml without a pending change.
+void add_access_check(const VersionChange& change, const std::string& confirmed, Features table, HelperAnswer& answer);
+
+/// Returns those of settings::differences() that decide about access to the node.
+std::vector<std::string> access_differences(std::string_view before, std::string_view after);
 
 }  // namespace ph::host
