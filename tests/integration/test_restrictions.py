@@ -1,0 +1,262 @@
+"""Fixed cases of the rule that test_access_generated.py checks: a restriction is enforced, or it is refused."""
+import contextlib
+import json
+import ssl
+import tomllib
+
+import pytest
+from harness import access_probes as probes
+from harness import previous, readers, senders, toml_text, transports
+from harness.access import gateway  # noqa: F401
+from harness.access_probes import Login
+from harness.access_world import USERS, hash_of, installed, must, run
+from harness.appending import alarms
+from harness.client import Closed
+from harness.pki import Authority
+from harness.shops import RELAY, Shops, grant
+from harness.waiting import eventually, wait_until
+
+ANN = Login("plain", "ann", "ann", "secret")
+GUESS = ANN._replace(password="guess")
+
+
+def admits(node, login):
+    if client := probes.log_in(node, "probe", login):
+        client.drop()
+    return client is not None
+
+
+# --- revocation lists
+
+@pytest.mark.parametrize("ca, crl", [("ca.crt", "ca.crl"), ("devices.pem", "devices.crl"), ("devices.pem", "ca.crl")])
+def test_the_list_beside_a_ca_applies_to_listeners_and_inputs_also_when_expired(net, program, ca, crl):
+    own, devices = Authority(program, net.folder / "own"), Authority(program, net.folder / "devices")
+    folder = net.folder / "gw/devices"
+    folder.mkdir(parents=True)
+    (folder / ca).write_text(devices.ca.read_text())
+    keys = {"tls": True, "ca": folder / ca}
+    node = senders.input_node(net, "http", **keys, tables={
+        "tls": installed(dict(zip(("ca", "cert", "key"), (own.ca, *own.issue("gw")))), net.folder / "gw"),
+        "listener": [{"name": "mtls", "bind": f"127.0.0.1:{net.ports.take()}", "client_certificate": "required",
+                      **keys}]}).start()
+    stolen, honest = [Login("mtls", context=transports.client_context(own.ca, *devices.issue(name)))
+                      for name in ("stolen", "honest")]
+
+    def posts(login):
+        port = senders.port_of(node)
+        with contextlib.suppress(ConnectionError, ssl.SSLError), transports.open_tls(port, login.context) as to:
+            transports.send_all(to, b"POST /events/a HTTP/1.1\r\nHost: gw\r\nContent-Length: 2\r\n\r\nx\n")
+            return to.recv(100).startswith(b"HTTP/1.1 200")
+        return False
+    connected = probes.log_in(node, "old", stolen)
+    assert connected and posts(stolen)
+    devices.revoke("stolen")
+    devices.write_crl("-crl_lastupdate", "20200101000000Z", "-crl_nextupdate", "20200201000000Z")
+    assert "no effect" not in must(node, "config", "put", f"devices/{crl}", "--confirm", "5m", text=devices.crl.read_text())
+    wait_until(lambda: not probes.mqtt_rights("stolen", connected), 20)
+    must(node, "config", "revert")
+    node.restart()
+    assert [admits(node, stolen), posts(stolen), admits(node, honest), posts(honest)] == [False, False, True, True]
+    assert run(node, "config", "remove", f"devices/{crl}", "--no-confirm").returncode != 0
+    assert run(node, "config", "put", f"devices/{crl}", "--no-confirm", text="damaged").returncode != 0
+    (folder / crl).write_text("damaged")
+    assert crl in senders.reload(node) and not admits(node, stolen)
+    node.restart()
+    wait_until(lambda: crl in alarms(node).get("revocation_list_unreadable", ""), 20, node.status)
+    must(node, "config", "put", f"devices/{crl}", "--no-confirm", text=devices.crl.read_text())
+    assert not admits(node, stolen)
+
+
+# --- removed credentials
+
+def test_the_last_user_takes_no_check_with_it(gateway):  # noqa: F811
+    node = gateway(listener={"name": "plain"})
+    assert admits(node, GUESS), "a broker that has never had a user is open"
+    must(node, "users", "add", "ann", "-p", "secret")
+    must(node, "users", "remove", "ann")
+    for _ in range(2):
+        assert [admits(node, one) for one in (ANN, GUESS, Login("plain"))] == [False, False, True]
+        node.restart()
+    assert node.request("GET", USERS).document["data"] == []
+    node.tables["listener"][0]["authn"] = ["unverified"]
+    assert senders.reload(node) is None and admits(node, GUESS)
+
+
+def test_the_last_user_of_a_realm_is_removed_while_the_node_is_stopped(gateway, program):  # noqa: F811
+    user = {"username": "ann", "password_hash": hash_of(program, "secret"), "realm": "r"}
+    node = gateway({"authz": {"reads": "delivery"}, "realm": [{"name": "r", "reads": "delivery"}], "user": [user]},
+                   {"name": "plain", "realm": "r"})
+    assert admits(node, ANN)
+    node.stop()
+    del node.tables["broker"]["user"]
+    node.write_config()
+    assert not admits(node.start(), ANN)
+
+
+def test_a_member_that_has_never_seen_the_last_user_refuses_it(make_cluster):
+    a, _, c = cluster = make_cluster("abc", etcd=True).start()
+    c.stop()
+    a.must("users", "add", "ann", "-p", "secret")
+    a.must("users", "remove", "ann")
+    c.start()
+    cluster.wait_members()
+    wait_until(lambda: not admits(c, ANN), 30)
+
+
+def test_an_input_without_its_last_token_is_closed_until_it_is_opened(net):
+    node = senders.input_node(net, "http", token=[{"name": "till", "secret": "s" * 32}]).start()
+    del node.tables["input"][0]["token"]
+    assert senders.reload(node) is None
+    for _ in range(2):
+        reply = senders.post(node, "/events/a", b"x\n", {"Authorization": "Bearer " + "s" * 32})
+        assert reply.status == 401 and b"allow_anonymous" in reply.body
+        node.restart()
+    node.tables["input"][0]["allow_anonymous"] = True
+    assert senders.reload(node) is None and senders.post(node, "/events/a", b"x\n").status == 200
+
+
+@pytest.mark.parametrize("kind", ["user", "psk_identity"])
+def test_a_name_has_only_one_secret(gateway, program, tmp_path, kind):  # noqa: F811
+    """Otherwise the removal of the table would admit the secret in the file."""
+    secret, file = hash_of(program, "old") if kind == "user" else "00" * 16, tmp_path / "secrets"
+    file.write_text(f"ann:{secret}\n")
+    tables = {"user": {"authn": {"password_file": file}, "user": [{"username": "ann", "password_hash": secret}]},
+              "psk_identity": {"psk": {"file": file}, "psk_identity": [{"identity": "ann", "key": secret}]}}
+    node = gateway(tables[kind], start=False)
+    done = node.command("config", "check", node.config_path)
+    assert done.returncode == 2 and f'"ann" is also in [[broker.{kind}]]' in done.stdout + done.stderr
+
+
+# --- web pages
+
+def test_an_anonymous_page_needs_localhost_or_origins(gateway, program):  # noqa: F811
+    node = gateway({"user": [{"username": "ann", "password_hash": hash_of(program, "secret")}]}, {"name": "ws", "protocol": "ws"})
+    page = Login("ws", origin="https://site.example")
+    for origin in ("https://site.example", "null", "http://localhost.site.example", "http://127.0.0.1.site.example",
+                   "http://192.0.2.1"):
+        assert not admits(node, page._replace(origin=origin)), origin
+    for origin in ("http://localhost:3000", "http://app.localhost", "http://127.0.0.1:8080", "http://[::1]:8080"):
+        assert admits(node, page._replace(origin=origin)), origin
+    node.wait_log("web_page_refused.*site.example.*listener.origins")
+    assert admits(node, page._replace(user="ann", password="secret"))
+    node.tables["listener"][0]["origins"] = ["https://site.example"]
+    assert senders.reload(node) is None
+    connected = probes.log_in(node, "page", page)
+    node.tables["listener"][0]["origins"] = ["https://other.example"]
+    assert senders.reload(node) is None
+    with pytest.raises(Closed):
+        while True:
+            connected.receive()
+
+
+# --- changes that nobody has chosen
+
+def test_a_second_ban_only_extends_the_first(gateway):  # noqa: F811
+    node = gateway()
+
+    def ban(*words):
+        said = must(node, "ban", "add", "client", "meter", *words)
+        (row,) = node.request("GET", "/banned").document["data"]
+        return row["until"][:8], row["reason"], "stays banned" in said
+    assert ban("--until", "2090-01-01T00:00:00Z", "--reason", "stolen") == ("2090-01-", "stolen", False)
+    assert ban("--for", "1h", "--reason", "noisy") == ("2090-01-", "stolen", True)
+    assert ban() == ("infinity", "stolen", False)
+    assert ban("--for", "1h") == ("infinity", "stolen", True)
+
+
+def test_a_new_password_changes_nothing_else(gateway):  # noqa: F811
+    node = gateway()
+
+    def superuser_after(*words):
+        must(node, "users", *words, "ann", "-p", "secret", "--iterations", "1")
+        return node.request("GET", f"{USERS}/ann").document["is_superuser"]
+    assert superuser_after("add", "--superuser") and superuser_after("passwd")
+    assert node.request("PUT", f"{USERS}/ann", {"password": "other"}).document["is_superuser"]
+    assert not superuser_after("passwd", "--no-superuser") and not superuser_after("passwd")
+
+
+def test_a_key_without_a_role_is_a_viewer(gateway):  # noqa: F811
+    assert gateway().request("POST", "/api_key", {"name": "script"}).document["role"] == "viewer"
+
+
+# --- senders without a table
+
+@pytest.fixture
+def shops(net):
+    with contextlib.closing(Shops(net)) as made:
+        yield made
+
+
+def http_input(net):
+    return [{"name": "in", "protocol": "http", "bind": f"127.0.0.1:{net.ports.take()}"}]
+
+
+def expect_lines(node, category, *expected):
+    @eventually(seconds=60)
+    def _():
+        assert sorted(readers.lines_so_far(node.events_dir, category), key=lambda line: line.split()[0]) == [
+            f"{name} {number}".encode() for name in sorted(expected) for number in range(20)]
+
+
+@pytest.mark.parametrize("release", ["this", "previous"])
+@pytest.mark.parametrize("relay_table", [[], [RELAY]], ids=["unlisted relay", "trusted relay"])
+def test_only_the_events_of_a_node_without_a_table_wait(net, program, shops, relay_table, release):
+    tables = [{"name": "shop-*", "categories": ["clicks"]}, *relay_table]
+    far = net.node("dc", receiver={"peer": tables}, routes=senders.TO_FILES, tls=shops.issue("dc")).start()
+    if release == "previous":
+        net.program = previous.LAST.program(program)
+    relay = shops.relay(far, input=http_input(net))
+    nodes = {name: net.edge(name, [to], tls=shops.issue(name), input=http_input(net)).start()
+             for name, to in (("direct", far), ("behind", relay), ("shop-1", relay))} | {"relay": relay}
+    for number in range(20):
+        for name, node in nodes.items():
+            assert senders.post(node, "/events/clicks", f"{name} {number}\n".encode()).status == 200
+        assert senders.post(nodes["shop-1"], "/events/debug", f"shop-1 {number}\n".encode()).status == 200
+    expect_lines(far, "clicks", "shop-1", *(["relay"] if relay_table else []))
+
+    @eventually(seconds=60)
+    def printed():
+        texts = {one["about"]: one["text"] for one in far.status()["alarms"] if one["code"] == "peer_without_table"}
+        assert {"certificate direct", "certificate behind"} <= set(texts) and "upstream_refuses" in alarms(nodes["direct"])
+        return [tomllib.loads(text.partition("\n")[2])["receiver"]["peer"][0] for text in texts.values()]
+    assert not readers.lines_so_far(far.events_dir, "debug"), "the table of an origin applies behind a relay"
+    grant(far, *tables, *printed, {"name": "*"})
+    expect_lines(far, "clicks", *nodes)
+    grant(far, {"name": "shop-*", "categories": ["clicks", "debug"]}, *relay_table)
+    expect_lines(far, "debug", "shop-1")
+    assert not any(node.total("dead_lettered") or node.total("dropped") for node in nodes.values())
+
+
+def test_the_messages_of_an_unlisted_relay_wait_but_not_those_of_its_gateways(shops):
+    dc = shops.datacenter({"name": "shop-*", "topics": ["shops/{node}/#"]})
+    routes = [{"name": "up", "topics": ["shops/#"], "to": ["far"]}, {"name": "all", "to": ["far"]}]
+    relay = shops.relay(dc, listener=True, routes=routes)
+    application = shops.client(dc, "shops/#")
+    shops.client(relay).publish("shops/shop-1/door", b"relay", qos=1)
+    wait_until(lambda: "peer_without_table" in alarms(dc), 60, dc.status)
+    device = shops.client(shops.gateway(relay, subscribe=[]))
+    device.publish("shops/shop-2/door", b"forged", qos=1)
+    device.publish("shops/shop-1/door", b"gateway", qos=1)
+    assert wait_until(application.payloads, 60, relay.status) == [b"gateway"]
+    grant(dc, {"name": "shop-*", "topics": ["shops/{node}/#"]}, {"name": "relay"})
+    wait_until(lambda: application.payloads() == [b"gateway", b"relay"], 60, application.payloads)
+    assert relay.total("dead_lettered") == 0
+
+
+# --- restores
+
+def test_a_restore_lists_what_it_brings_back(gateway, program, tmp_path):  # noqa: F811
+    users = [{"username": name, "password_hash": hash_of(program, "secret")} for name in ("ann", "stays")]
+    node = gateway({"user": users})
+    for words in (*(["users", "add", name, "-p", "one"] for name in ("bob", "cat", "same")),
+                  ["api-keys", "add", "script"], ["backup", tmp_path / "backup"],
+                  ["users", "remove", "bob"], ["users", "passwd", "cat", "-p", "two"], ["api-keys", "remove", "script"],
+                  ["ban", "add", "client", "thief"], ["acl", "add", "deny", "safe/#"]):
+        must(node, *words)
+    del node.tables["broker"]["user"][0]
+    must(node, "config", "apply", "--no-confirm", text=toml_text.document(node.tables))
+    done = json.loads(run(node, "restore", tmp_path / "backup", "--confirm", "5m", "--json").stdout)
+    assert done["credentials"] == ["API key script", "broker.user ann", "user bob", "user cat"]
+    assert done["ended_restrictions"] == ["ban of clientid thief", "deny rule safe/#"]
+    must(node, "config", "confirm")
+    assert "\n  user bob\n" in must(node, "restore", tmp_path / "backup", "--no-confirm")
