@@ -223,11 +223,17 @@ class AgentBench {
     options.dir = kDir;
     options.mode_set = true;
     options.sync = {};
+    options.tail.directory = "/data/tail";
     options.run.boot_id = "boot-1";
     options.routes = {{"all", {{"fra", false}}}};
     options.route_of = [](std::string_view category) {
       return category.starts_with("nowhere") ? std::optional<size_t>() : std::optional<size_t>(0);
     };
+  }
+
+  /// Leaves no room for tail copies, so that waiting lines exist only in their file.
+  void refuse_copies() {
+    options.tail.admit = [](uint64_t) -> Result<> { return fail(port::file_errors::no_space); };
   }
 
   /// Starts an agent and one puller per source, and lets them come up.

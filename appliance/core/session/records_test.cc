@@ -94,8 +94,9 @@ TEST(SessionRecords, of_older_versions_have_the_owner_that_they_name) {
   SessionRecord bare = a_session();
   bare.owner = {};
   bare.address = {};
-  std::string old = encode(bare, kClock);
-  old.resize(old.size() - 4);  // kind and three empty texts
+  bare.detached_at = kClock.now;
+  std::string old = encode(bare, {kClock.now, kClock.wall, nullptr, kClock.now});
+  old.resize(old.size() - 7);  // kind, three empty texts, the source of the expiry, and two times of zero
   old[0] = 1;
   const auto first = decode_session(old, kClock);
   ASSERT_TRUE(first);

@@ -215,6 +215,7 @@ TEST(AgentCopy, bytes_that_a_receiver_has_are_not_dropped_with_their_file) {
   for (const bool killed : {false, true}) {
     for (const bool deleted : {false, true}) {
       Tailing b;
+      b.refuse_copies();
       b.append("a.log", numbered("L", 0, 100));
       b.start();
       b.pass(2s);

@@ -274,7 +274,7 @@ TEST(AgentIdentity, a_short_file_with_the_content_of_a_deleted_one_is_delivered_
 
 TEST(AgentIdentity, unread_lines_of_a_file_that_returns_are_not_lost) {
   LogBench b;
-  b.options.tail.admit = [](uint64_t) -> Result<> { return fail(port::file_errors::no_space); };  // without copies
+  b.refuse_copies();
   b.start();
   b.write(10);
   b.wait(2s);

@@ -218,7 +218,7 @@ TEST(Agent, thousands_of_idle_categories_hold_few_descriptors_and_no_timers) {
   b.options.owner_categories_max = 3000;
   for (int i = 0; i < 3000; ++i) b.append("c" + std::to_string(i) + ".log", "one\n");
   b.start();
-  b.pass(1s);
+  b.pass(5s);  // until the marks of the delivered lines are stored
   EXPECT_EQ(b.far().lines.size(), 3000u);
   auto stats = b.agent->stats();
   EXPECT_LE(stats.descriptors, b.options.descriptors_max);

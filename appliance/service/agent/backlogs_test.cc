@@ -101,6 +101,7 @@ TEST_F(BacklogsTest, a_file_grows_in_its_place_while_many_wait_for_far_acknowled
 TEST_F(BacklogsTest, scans_omit_old_waiting_files_until_they_find_a_change_without_a_notification) {
   b.options.mode = settings::AgentMode::tail;
   b.options.rescan_interval = 1s;
+  b.refuse_copies();
   write(0, 1100);
   b.start();
   const auto lines_after_scan = [this] {

@@ -31,7 +31,6 @@ TEST_P(FileMarksTest, no_line_is_skipped_and_marks_prevent_duplicates) {
   b.options.sync = std::chrono::seconds(sync_seconds);
   if (target == CutTarget::local_beside_dead) b.options.routes[0].targets.push_back({"dead"});
   if (target == CutTarget::tail_copy) b.options.mode = settings::AgentMode::tail;
-  b.options.tail.directory = "/data/tail";
   b.files.make_directories("/data").value();
   b.start();
   b.append("x.log", test::numbered("L", 0, 1000));

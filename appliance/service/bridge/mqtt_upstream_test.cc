@@ -313,7 +313,7 @@ TEST_F(MqttUpstreamTest, refused_messages_become_dead_letters_and_hold_no_others
 }
 
 TEST_F(MqttUpstreamTest, a_spool_that_cannot_park_waits_for_the_grant_or_for_room) {
-  const auto capacity = std::exchange(parking_disk.capacity, 1);
+  parking_disk.capacity = 0;
   broker.answer = [this](const mqtt::Publish& m) {
     const bool denied = m.payload == "8" || (m.payload == "3" && !granted);
     return denied ? mqtt::ReasonCode::not_authorized : mqtt::ReasonCode::success;
@@ -334,7 +334,7 @@ TEST_F(MqttUpstreamTest, a_spool_that_cannot_park_waits_for_the_grant_or_for_roo
   granted = true;
   wait();
   EXPECT_EQ(upstream->status().receivers[0].held_streams, 1U);
-  parking_disk.capacity = capacity;
+  parking_disk.capacity = 1 << 30;
   wait();
   EXPECT_EQ(source->queues().all().size(), 1U);
   EXPECT_EQ(arrivals().size(), broker.delivered.size());

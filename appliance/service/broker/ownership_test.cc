@@ -160,11 +160,14 @@ TEST_P(Ownership, a_stored_session_without_an_owner_belongs_to_the_first_user_wh
     value = v;
     return true;
   }));
-  const session::Clock clock{Instant(std::chrono::hours(1)), from_unix_ms(1'790'000'000'000)};
-  const auto record = session::decode_session(value, clock);
-  ASSERT_TRUE(record);
-  const size_t tail = 1 + 1 + 1 + 1 + record->address.size();  // kind, and three sizes
-  value = value.substr(0, value.size() - tail) + std::string("\x01\n", 2);
+  // Before the owner, a record has: version, client id, expiry, time, and four numbers of the queue.
+  Reader in(value);
+  in.varint();
+  in.sized();
+  in.varint();
+  in.fixed<int64_t>();
+  for (int number = 0; number < 4; ++number) in.varint();
+  value = value.substr(0, value.size() - in.rest().size()) + std::string("\x01\n", 2);
   value[0] = 2;
   port::WriteBatch batch;
   batch.put(key, value);

@@ -91,18 +91,26 @@ TEST_F(SeenTest, an_event_is_seen_in_its_scope_also_after_a_restart) {
 
 TEST_F(SeenTest, a_page_has_a_maximum_of_ranges_and_can_be_read_again) {
   constexpr uint64_t kMax = SeenEvents::kPageRangesMax;
-  // Smaller ranges would go into parts.
-  const auto range = [](uint64_t i) { return Range{(2 * i) << 32, (2 * i + 1) << 32}; };
-  const auto events = [&](uint64_t i) { return id(range(i).first, range(i).last); };
+  // Only a page that was stored without parts can be that long.
   SeenEvents::Marks marks;
-  for (uint64_t i = 0; i <= kMax; ++i) seen->mark("s", BlockKind::lines, events(i), marks);
+  seen->mark("s", BlockKind::lines, id(0, 1), marks);
   port::WriteBatch entries;
   seen->put(marks, entries);
   store.write(entries, true).value();
-  seen->durable(marks);
+  link::RangeSet ranges;
+  for (uint64_t i = 0; i < kMax; ++i) ranges.add(2 * i, 2 * i + 1);
+  std::string page(1, 1);
+  ranges.encode(page);
+  port::WriteBatch old;
+  for (const auto& entry : entries.entries())
+    if (entry.key.starts_with("d/p/")) old.put(entry.key, page);
+  store.write(old, true).value();
   seen = open();
-  EXPECT_THAT(seen->unseen("s", BlockKind::lines, events(kMax - 1)), IsEmpty());
-  EXPECT_THAT(seen->unseen("s", BlockKind::lines, events(kMax)), ElementsAre(range(kMax)));
+  const auto large = id(1 << 20, 1 << 21);
+  take("s", BlockKind::lines, large);
+  seen = open();
+  EXPECT_THAT(seen->unseen("s", BlockKind::lines, id(2 * kMax - 2, 2 * kMax - 1)), IsEmpty());
+  EXPECT_THAT(seen->unseen("s", BlockKind::lines, large), ElementsAre(Range{large.first, large.last}));
 }
 
 TEST_F(SeenTest, what_a_failed_group_marked_is_not_seen_and_nothing_else_is_taken_back) {
