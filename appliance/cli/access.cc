@@ -41,7 +41,8 @@ constexpr size_t kPasswordMax = 65'535;  // maximum of CONNECT
 /// Values of the verbs' options. A process runs one verb.
 struct AccessOptions : NodeOptions {
   std::string name, password, file;
-  bool password_from_input = false, superuser = false, no_superuser = false, replace = false;
+  bool password_from_input = false, replace = false;
+  std::optional<bool> superuser;
   uint32_t iterations = security::kIterationsDefault;
   std::string permission, action = "all", user, client, address, id;
   std::vector<std::string> topics, categories, names;
@@ -114,7 +115,7 @@ std::optional<security::User> user_of(const AccessOptions& o) {
   if (const auto prepared = security::saslprep(*password); !prepared)
     fmt::print(stderr, "note: SCRAM has no form for this password, {}; all other ways to log in take it\n",
                prepared.error().detail);
-  return broker::make_user(io::MbedCrypto(), *password, o.iterations, o.superuser);
+  return broker::make_user(io::MbedCrypto(), *password, o.iterations, o.superuser.value_or(false));
 }
 
 int put_user(const AccessOptions& o, bool fresh) {
@@ -124,7 +125,7 @@ int put_user(const AccessOptions& o, bool fresh) {
   const std::string base(admin::kUsersPath);
   if (fresh) return change(o, "POST", base, admin::user_json(o.name, *user), "added " + o.name);
   boost::json::object body = parse_object_or_empty(admin::user_json(o.name, *user));
-  if (!o.superuser && !o.no_superuser) body.erase("is_superuser");
+  if (!o.superuser.has_value()) body.erase("is_superuser");
   return change(o, "PUT", base + "/" + http::percent_encode(o.name), admin::json_text(body), "changed " + o.name);
 }
 
@@ -247,11 +248,12 @@ void add_users(CLI::App& app, const SharedOptions& o, int& code) {
   for (CLI::App* sub : {add, passwd}) {
     sub->add_option("NAME", o->name, "user name")->required();
     with_password(sub, o);
-    sub->add_flag("--superuser", o->superuser, "bypass all ACL rules");
+    sub->add_flag_callback("--superuser", [o] { o->superuser = true; }, "bypass all ACL rules");
   }
   passwd
-      ->add_flag("--no-superuser", o->no_superuser,
-                 "apply the ACL rules again; without either flag, the user stays as it is")
+      ->add_flag_callback(
+          "--no-superuser", [o] { o->superuser = false; },
+          "apply the ACL rules again; without either flag, the user stays as it is")
       ->excludes("--superuser");
   auto* generate =
       verb(*users, o, "generate", "add users with random secrets for fast logins, and print NAME:SECRET once", code,

@@ -1,6 +1,6 @@
 """A restriction is enforced or refused. Each run starts from a shipped or generated configuration, and applies random
 operations that restrict, between reloads, restarts, reverts and failovers. After each one, every credential tries every
-action: what the operation names must be denied, and nothing that was denied may be allowed.
+action. The rights that the operation names must end, and no denied right may return.
 
 An operation returns a test for the rights that must end, or None if it was refused, does not apply, or names nothing."""
 import contextlib
@@ -131,7 +131,7 @@ def revoke(world):
 
 
 def add_peer_table(world):
-    """The model of the senders knows what the table denies."""
+    """The model in access_senders.py checks the effect of the table."""
     if not world.senders:
         return None
     table = {"name": world.rng.choice(["edge-*", *access_senders.NAMES]),
@@ -156,7 +156,7 @@ def restart(world):
 
 
 def revert(world):
-    """The revert undoes the rule of its own change, and says so. What else has happened meanwhile stays."""
+    """The revert undoes the rule of its own change, and prints that. Other restrictions of that time stay."""
     before = world.node.tables
     rule = {"permission": "deny", "topics": [f"trial/{world.rng.random()}"]}
     assert world.change_file(lambda tables: tables["broker"].setdefault("acl", []).insert(0, rule), "--confirm", "5m")

@@ -161,7 +161,7 @@ Result<> TlsMaterial::read_lists(const std::string& file, bool required) {
   PH_TRY(read_revocation_lists(file, revoked_));
   const mbedtls_x509_crl* list = revoked_.get();
   for (size_t before = lists_.size(); before > 0; --before) list = list->next;
-  add_revoked(list, revoked_certificates_);
+  add_revoked(list, revocations_.certificates);
   for (; list; list = list->next) {
     lists_.push_back({file, to_seconds(list->this_update), to_seconds(list->next_update)});
     if (required) required_issuers_.insert(fnv1a(mbed::view(list->issuer_raw)));
@@ -176,9 +176,9 @@ Result<> TlsMaterial::read_lists(const std::string& file, bool required) {
 void TlsMaterial::read_list_beside(const std::string& file) {
   mbed::RevocationLists lists;
   if (read_revocation_lists(file, lists))
-    add_revoked(lists.get(), revoked_certificates_);
+    add_revoked(lists.get(), revocations_.certificates);
   else if (std::string fault = list_fault(file); !fault.empty())
-    unreadable_lists_.push_back(std::move(fault));
+    revocations_.unreadable_lists.push_back(std::move(fault));
 }
 
 /// Appends the intermediate certificates that only the file of the authorities has, as OpenSSL does.
@@ -273,7 +273,7 @@ std::chrono::sys_seconds TlsMaterial::verified_until(const mbedtls_x509_crt& cer
 void TlsMaterial::note(const mbedtls_x509_crt& certificate, int depth, TlsPeer& peer, uint32_t& flags) const {
   if (peer.certificates.empty()) peer.anchor = anchor_hash(certificate);
   peer.certificates.push_back(serial_hash(certificate.issuer_raw, certificate.serial));
-  if (revoked_certificates_.contains(peer.certificates.back())) flags |= MBEDTLS_X509_BADCERT_REVOKED;
+  if (revocations_.certificates.contains(peer.certificates.back())) flags |= MBEDTLS_X509_BADCERT_REVOKED;
   peer.valid_until = std::min(peer.valid_until, to_seconds(certificate.valid_to));
   if (depth > 0) return;
   peer.role = mbed::role(&certificate);
@@ -300,7 +300,7 @@ const char* TlsMaterial::refusal_of(const TlsPeer& peer, int suite, const securi
   }
   if (peer.certificates.empty())
     return requires_certificates_ || !has_certificate_ ? "the peer has no certificate or key" : nullptr;
-  if (std::ranges::any_of(peer.certificates, [&](uint64_t hash) { return revoked_certificates_.contains(hash); }))
+  if (std::ranges::any_of(peer.certificates, [&](uint64_t hash) { return revocations_.certificates.contains(hash); }))
     return "the peer's certificate is revoked";
   if (!anchors_.contains(peer.anchor) || (!required_issuers_.empty() && !required_issuers_.contains(peer.issuer)))
     return "the peer's CA is not trusted any more";

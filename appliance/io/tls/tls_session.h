@@ -51,7 +51,7 @@ class TlsMaterial {
   const char* refusal_of(const TlsPeer& peer, int suite, const security::PskKeys::value_type* psk) const;
   std::vector<ExpiringList> expiring_lists(WallTime now) const;
   std::vector<ExpiringAuthority> expiring_authorities(WallTime now) const;
-  const std::vector<std::string>& unreadable_lists() const { return unreadable_lists_; }
+  const std::vector<std::string>& unreadable_lists() const { return revocations_.unreadable_lists; }
   bool trusts_issuer() const { return fleet_.trusts_issuer; }
   /// Returns null unless TlsOptions::resumes is set.
   SavedTlsSessions* saved_sessions() const { return saved_sessions_.get(); }
@@ -66,6 +66,10 @@ class TlsMaterial {
     std::chrono::sys_seconds from, until;
   };
 
+  struct Revocations {
+    std::unordered_set<uint64_t> certificates;  // as in TlsPeer
+    std::vector<std::string> unreadable_lists;
+  };
   struct AuthorityTimes {
     std::string file, name;
     std::chrono::sys_seconds from, until;
@@ -102,10 +106,9 @@ class TlsMaterial {
   std::string alpn_;
   std::array<const char*, 2> alpn_list_{};  // client_ points to it
   std::vector<ListTimes> lists_;
-  std::vector<std::string> unreadable_lists_;
   std::unordered_map<uint64_t, std::string> anchors_;  // as in TlsPeer; that of an issuer has its mask of names
-  std::unordered_set<uint64_t> revoked_certificates_;  // as in TlsPeer
-  std::unordered_set<uint64_t> required_issuers_;      // of TlsOptions::required_crl_file
+  Revocations revocations_;
+  std::unordered_set<uint64_t> required_issuers_;                 // of TlsOptions::required_crl_file
   std::unordered_map<uint64_t, AuthorityTimes> authority_times_;  // by anchor
   FleetRules fleet_;
   bool requires_certificates_ = false;
