@@ -91,7 +91,11 @@ Result<> Api::open(const TlsContexts& tls) {
       [this](const std::string& target) { return node::cause_of_stall(parts_.assembly.events(), target); });
   probes_->add_routes(routes_);
   flush_ = std::make_unique<FlushApi>(node::Flush::Parts{parts_.ports.loop, parts_.assembly.events(),
-                                                         parts_.assembly.storage().committer(), parts_.ending},
+                                                         parts_.assembly.storage().committer(), parts_.ending,
+                                                         [this] {
+                                                           parts_.monitor.update_alarms();
+                                                           parts_.monitor.save();
+                                                         }},
                                       routes_);
   parts_.assembly.events().dead_letters().add_routes(routes_);
   parts_.assembly.access().api().add_routes(routes_);

@@ -20,10 +20,11 @@ FlushApi::FlushApi(node::Flush::Parts parts, http::Router& router) : parts_(std:
 }
 
 void FlushApi::begin(const http::ExchangePtr& exchange) {
-  const auto timeout = admin::flush_timeout(exchange->body());
-  if (!timeout)
+  const auto request = admin::flush_request(exchange->body());
+  if (!request)
     return exchange->respond(http::error_response(
-        400, "BAD_REQUEST", "the body is a JSON object whose only member, timeout_seconds, is from 1 to 86400"));
+        400, "BAD_REQUEST",
+        "the body is a JSON object with at most timeout_seconds (1 to 86400) and upkeep_only (a boolean)"));
   runs_.remove_if([](const Run& run) { return run.flush->ended() || !run.exchange->write({}); });
   if (runs_.size() >= kRunsMax)
     return exchange->respond(http::too_many_response("BUSY", "too many flushes are active", 1));
@@ -32,7 +33,7 @@ void FlushApi::begin(const http::ExchangePtr& exchange) {
     exchange->write(admin::to_json(report));
     exchange->end();
   };
-  runs_.push_back({exchange, std::make_unique<node::Flush>(parts_, *timeout, std::move(respond))});
+  runs_.push_back({exchange, std::make_unique<node::Flush>(parts_, *request, std::move(respond))});
   if (!timer_->pending()) timer_->start(kFlushKeepAlive, [this] { tend(); });
 }
 

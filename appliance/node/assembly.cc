@@ -141,7 +141,7 @@ void Assembly::stop(std::move_only_function<void(bool clean)> done) {
     if (*flushed) return;
     last_flush_ =
         std::make_unique<Flush>(Flush::Parts{ports_.loop, *events_, storage_->committer(), [] { return false; }},
-                                kLastWills, [flushed](const auto&) { *flushed = true; });
+                                admin::FlushRequest{kLastWills}, [flushed](const auto&) { *flushed = true; });
   });
   await([flushed] { return *flushed; }, began + kLastWills,
         [this, began, flushed, done = std::move(done)](bool) mutable {

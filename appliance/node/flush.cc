@@ -3,6 +3,8 @@
 #include <algorithm>
 
 #include "node/route_watch.h"
+#include "service/link/upstream.h"
+#include "service/tally/path_audit.h"
 
 namespace ph::node {
 namespace {
@@ -34,12 +36,14 @@ std::string cause_of_stranded_events(EventPlane& events) {
 
 }  // namespace
 
-Flush::Flush(const Parts& parts, Duration timeout, Done done)
+Flush::Flush(const Parts& parts, admin::FlushRequest request, Done done)
     : loop_(parts.loop),
       events_(parts.events),
       committer_(parts.committer),
       stopping_(parts.stopping),
-      deadline_(loop_.now() + timeout),
+      save_alarms_(parts.save_alarms),
+      upkeep_only_(request.upkeep_only),
+      deadline_(loop_.now() + request.timeout),
       done_(std::move(done)) {
   first_rows_ = present_rows();
   watch_ = events_.watch([this](bool open) {
@@ -73,10 +77,12 @@ bool Flush::step() {
       if (!delivered()) return false;
       marks_again_ ? mark() : store();
       return true;
+    case Step::upkeep:
+      return upkeep();
     case Step::store:
       // The files move their cursor before their commit, so its failure shows only now.
       step_ = Step::deliver;
-      if (delivered()) end(cause_of_stranded_events(events_));
+      if (delivered()) end(upkeep_only_ ? "" : cause_of_stranded_events(events_));
       return false;
     case Step::ended:
       break;
@@ -85,11 +91,25 @@ bool Flush::step() {
 }
 
 bool Flush::scan() {
-  if (agent::Agent* const agent = events_.agent(); agent && !agent->scan()) return false;
+  if (agent::Agent* const agent = events_.agent(); agent && !upkeep_only_ && !agent->scan()) return false;
+  if (upkeep_only_ && events_.files()) events_.files()->hurry_retention();
   first_rows_.merge(present_rows());
   // If this commit fails, its events are not acknowledged and not stored, so there is nothing to wait for.
   committer_.request({}, {}, [written = awaited_write()](const Result<>&) mutable { written(); });
-  step_ = Step::mark;
+  step_ = upkeep_only_ ? Step::upkeep : Step::mark;
+  return true;
+}
+
+bool Flush::upkeep() {
+  // The files join one group after the other, until their links have moved and the round of retention has ended.
+  if (events_.files() && events_.files()->committing()) return false;
+  if (tally::PathAudit* const audit = events_.audit()) {
+    audit->tick();
+    for (relay::Upstream* link : events_.targets().links()) link->flush_reports();
+    audit->write(awaited_write());
+  }
+  save_alarms_();
+  store();
   return true;
 }
 
@@ -170,7 +190,7 @@ std::string Flush::cause_of_timeout() const {
 }
 
 void Flush::end(std::string cause) {
-  Rows rows = present_rows();
+  Rows rows = upkeep_only_ ? Rows{} : present_rows();
   for (const Marked& marked : marked_)
     if (waits(marked)) rows[{marked.source->route(), marked.source->target()}].ok = false;
   admin::FlushReport report{.cause = std::move(cause)};

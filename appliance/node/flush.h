@@ -8,6 +8,10 @@
 //
 // It waits for marks and not for empty queues, because a queue with a steady inflow is never empty. A reload replaces
 // the sources, so the flush then begins again, with the same deadline.
+//
+// With `upkeep_only`, it brings the node to rest instead, and needs no target for that. One step precedes `store`:
+//   upkeep   runs the work that waits for a timer: the shared sync with its acknowledgements, the links of chunks and
+//            a round of retention, then the tallies and the alarms
 #pragma once
 
 #include <functional>
@@ -29,18 +33,19 @@ class Flush {
     port::Loop& loop;
     EventPlane& events;
     commit::Committer& committer;
-    std::function<bool()> stopping;  // returns true from the begin of the node's stop
+    std::function<bool()> stopping;       // returns true from the begin of the node's stop
+    std::function<void()> save_alarms{};  // updates them, and requests their commit; only for `upkeep_only`
   };
 
   /// `done` runs once, later on the loop, and must not destroy this object. The destructor cancels the flush.
-  Flush(const Parts& parts, Duration timeout, Done done);
+  Flush(const Parts& parts, admin::FlushRequest request, Done done);
   Flush(const Flush&) = delete;
   Flush& operator=(const Flush&) = delete;
 
   bool ended() const { return step_ == Step::ended; }
 
  private:
-  enum class Step : uint8_t { scan, mark, deliver, store, ended };
+  enum class Step : uint8_t { scan, mark, deliver, upkeep, store, ended };
   struct Marked {
     port::EventSource* source = nullptr;
     port::EventSource::Mark mark;  // null: it is settled
@@ -50,6 +55,7 @@ class Flush {
   void proceed();
   bool step();
   bool scan();
+  bool upkeep();
   void mark();
   bool delivered();
   bool waits(const Marked& marked) const;
@@ -63,6 +69,8 @@ class Flush {
   EventPlane& events_;
   commit::Committer& committer_;
   const std::function<bool()> stopping_;
+  const std::function<void()> save_alarms_;
+  const bool upkeep_only_;
   const Instant deadline_;
   const Done done_;
   Step step_ = Step::scan;

@@ -317,7 +317,8 @@ def test_bad_requests_and_too_many_of_them_are_refused(net):
     for timeout in ("0s", "25h", "soon"):
         done = flush(edge, "--timeout", timeout)
         assert done.returncode == 2 and "--timeout" in done.stderr, done
-    for body in ({"timeout_seconds": 0}, {"timeout_seconds": "5"}, {"timeout_seconds": 86401}, {"route": "all"}, []):
+    for body in ({"timeout_seconds": 0}, {"timeout_seconds": "5"}, {"timeout_seconds": 86401}, {"route": "all"}, [],
+                 {"upkeep_only": 1}):
         assert edge.request("POST", "/flush", body).status == 400, body
     assert edge.request("POST", "/flush").document["ok"]
     write(edge, "a", [0])

@@ -52,7 +52,10 @@ std::string flush_line(const boost::json::object& row) {
 http::RouteHelp flush_help() {
   return {.summary =
               "Sends the waiting events now, and returns when the targets have acknowledged them, or at the timeout.",
-          .body = {{"timeout_seconds", "integer", "Maximum time to wait. Default: 60."}},
+          .body = {{"timeout_seconds", "integer", "Maximum time to wait. Default: 60."},
+                   {"upkeep_only", "boolean",
+                    "true: only completes the work that waits for a timer. `ok` then says nothing about queued events, "
+                    "and there are no rows."}},
           .response = fields_of(kFlushColumns)};
 }
 
@@ -60,14 +63,14 @@ std::string to_json(const FlushReport& report) {
   return row_text(kFlushColumns, report);
 }
 
-std::optional<Duration> flush_timeout(std::string_view body) {
-  if (body.empty()) return kFlushDefault;
-  const auto request = parse_object(body);
-  if (!request || !unknown_member(*request, {"timeout_seconds"}).empty()) return std::nullopt;
-  if (request->empty()) return kFlushDefault;
-  const uint64_t asked = number_field(*request, "timeout_seconds");
+std::optional<FlushRequest> flush_request(std::string_view body) {
+  const auto request = parse_object(body.empty() ? "{}" : body);
+  if (!request || !unknown_member(*request, {"timeout_seconds", "upkeep_only"}).empty()) return std::nullopt;
+  if (request->contains("upkeep_only") && !request->at("upkeep_only").is_bool()) return std::nullopt;
+  const uint64_t asked = request->contains("timeout_seconds") ? number_field(*request, "timeout_seconds")
+                                                              : static_cast<uint64_t>(kFlushDefault / 1s);
   if (asked == 0 || asked > static_cast<uint64_t>(kFlushMax / 1s)) return std::nullopt;
-  return std::chrono::seconds(asked);
+  return FlushRequest{std::chrono::seconds(asked), flag_field(*request, "upkeep_only")};
 }
 
 Result<FlushText> flush_text(std::string_view document) {

@@ -17,6 +17,11 @@ inline constexpr std::string_view kFlushPath = "/api/v5/flush";
 inline constexpr Duration kFlushDefault = std::chrono::minutes(1);
 inline constexpr Duration kFlushMax = std::chrono::hours(24);
 
+struct FlushRequest {
+  Duration timeout = kFlushDefault;
+  bool upkeep_only = false;  // see node/flush.h
+};
+
 struct FlushRow {
   std::string route;
   std::string target;
@@ -37,8 +42,8 @@ struct FlushReport {
 
 http::RouteHelp flush_help();
 std::string to_json(const FlushReport& report);
-/// Returns the timeout in a request; nullopt if the request is malformed.
-std::optional<Duration> flush_timeout(std::string_view body);
+/// Returns nullopt if the request is malformed.
+std::optional<FlushRequest> flush_request(std::string_view body);
 
 struct FlushText {
   std::vector<std::string> lines;

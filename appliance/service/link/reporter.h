@@ -43,6 +43,8 @@ class Reporter {
   void send_tallies(port::TallySource& tallies, const std::string& address, Budget budget, bool held);
   /// Sends the announcements that this connection has not carried.
   void announce(const StateAnnouncements& all);
+  /// Sends the frames that wait for a packet with events.
+  void flush();
 
   /// Call when the sender writes a frame.
   void frame_sent(size_t bytes);
@@ -56,7 +58,6 @@ class Reporter {
   void add_own(link::ReportSchedule::Numbers numbers);
   size_t add(const link::Frame& frame);
   void flush_soon();
-  void flush();
 
   const Options options_;
   const NodeId peer_;

@@ -104,6 +104,9 @@ class Upstream::Link : public port::ConnectionHandler {
   void send_tallies(Reporter::Budget budget, bool held) {
     if (reporter_) reporter_->send_tallies(*up_.options_.tallies, address(), budget, held);
   }
+  void flush_reports() {
+    if (reporter_) reporter_->flush();
+  }
   /// Returns the reason if the connection cannot carry the request.
   std::string request(const link::Ask& ask) {
     if (!connection_ || !hello_received_) return logged_.empty() ? "not connected" : logged_;
@@ -654,6 +657,10 @@ void Upstream::send_tallies(bool before_batch) {
   const std::vector<link::ReceiverStatus> receivers = sender_->receivers();
   for (size_t i = 0; i < links_.size(); i += options_.connections)
     links_[i]->send_tallies({bytes_max, is_full(*sender_), before_batch}, receivers[i].held_streams > 0);
+}
+
+void Upstream::flush_reports() {
+  for (const auto& link : links_) link->flush_reports();
 }
 
 port::ConnectOptions Upstream::connect_options() const {

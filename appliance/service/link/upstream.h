@@ -114,6 +114,8 @@ class Upstream final : public UpstreamOutput {
   }
   /// Sends the tallies that are due, on the first connection to each receiver. Call it each second.
   void send_tallies(bool before_batch = false);
+  /// Sends the tallies and reports that wait for a packet with events.
+  void flush_reports();
   /// Returns the sender of requests to the receivers of this upstream.
   Requester& requester();
 

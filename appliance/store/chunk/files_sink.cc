@@ -78,6 +78,9 @@ class SinkImpl final : public FilesSink {
   std::shared_ptr<void> watch(std::function<void(const event::Block&)> seen) override {
     return watchers_.add(std::move(seen));
   }
+  void hurry_retention() override {
+    if (directory_.device() && sizes_.idle()) sizes_.begin_round();
+  }
   FilesSinkStats stats() const override;
   Usage removable() const override { return sizes_.removable(); }
   ReservePreview reserve_preview() const override { return sizes_.preview(); }

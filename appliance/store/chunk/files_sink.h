@@ -196,6 +196,8 @@ class FilesSink : public commit::Participant {
   virtual void append(const event::Block& block, std::string_view peer_site = {}) = 0;
   /// Runs `seen` for each block of events that is appended, until the returned handle is destroyed.
   [[nodiscard]] virtual std::shared_ptr<void> watch(std::function<void(const event::Block&)> seen) = 0;
+  /// Begins the next round of retention now, unless one is under way. committing() returns true until its end.
+  virtual void hurry_retention() = 0;
   virtual FilesSinkStats stats() const = 0;
   /// Returns the closed chunks that no named consumer keeps, as of the last scan.
   virtual Usage removable() const = 0;

@@ -57,6 +57,7 @@ bool StoredSizes::watched(const Category& c) const {
 
 void StoredSizes::begin_round() {
   if (!needed()) return;
+  timer_->cancel();
   bytes_until_round_ = UINT64_MAX;
   ages_.tick(loop_.now(), loop_.wall_now());
   for (const auto& [name, c] : categories_.all())
