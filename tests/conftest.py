@@ -1,7 +1,7 @@
 """Hooks of pytest for all kinds of tests. tools/suite sets the variables and reads the properties from the report.
 
   PH_PART=2/3   selects every third test from the second one on, so that the parts of a long file run side by side
-  PH_ONLY       selects the tests with these ids, one in each line, for their second run
+  PH_ONLY       selects these tests from the whole file instead, one in each line: an id, or FILE::FUNCTION for all its cases
 """
 import os
 import sys
@@ -18,9 +18,13 @@ from harness.waiting import MissedDeadline  # noqa: E402
 PART, ONLY = os.environ.pop("PH_PART", "1/1"), os.environ.pop("PH_ONLY", "").splitlines()
 
 
+def is_selected(item):
+    return item.nodeid in ONLY or f"{item.nodeid.split('::')[0]}::{item.originalname}" in ONLY
+
+
 def pytest_collection_modifyitems(items):
     number, parts = map(int, PART.split("/"))
-    items[:] = [item for item in items[number - 1::parts] if not ONLY or item.nodeid in ONLY]
+    items[:] = list(filter(is_selected, items)) if ONLY else items[number - 1::parts]
     for item in items:
         item.user_properties.append(("id", item.nodeid))
 

@@ -109,6 +109,28 @@ def test_only_a_missed_deadline_has_a_second_run(tree):
     assert {name: tree.runs(name) for name in cases} == {**dict.fromkeys(cases, 1), "always_late": 2}
 
 
+def test_a_check_repeats_only_the_new_and_changed_tests(tree):
+    def text(changed, comment=""):
+        return (f"def note(name): pathlib.Path(__file__).with_suffix('.runs').open('a').write(name)\n"
+                f"def test_same(): note('s'){comment}\n"
+                f"@pytest.mark.parametrize('name', {changed!r})\ndef test_changed(name): note(name)\n")
+    tree.add_python("a", text("a")).add_python("b", "def test_x(): first_run()")
+    tree.commit_all()
+    tree.write("tests/integration/test_a.py", HEAD + text("ab", "  # a comment is no change")
+               + "class Test(unittest.TestCase):\n    def test_new(self): note('n')\n")
+    assert tree.test("--changed-since", "HEAD", "--repeat-changed")[0] == 0
+    runs = (tree.root / "tests/integration/test_a.runs").read_text()
+    assert [runs.count(name) for name in "sabn"] == [1, 11, 11, 11] and tree.runs("b") == 1
+
+
+def test_one_failed_repetition_fails_the_check_even_if_it_is_a_missed_deadline(tree):
+    tree.commit_all()
+    tree.add_python("a", "def test_x():\n    first_run()\n"
+                         "    waiting.wait_for_step(lambda: pathlib.Path(__file__).with_suffix('.runs').stat().st_size != 3)")
+    code, closing = tree.test("--changed-since", "HEAD", "--repeat-changed")
+    assert (code, closing[0], tree.runs("a")) == (1, "failed in repetition 2 of 10: a integration/test_a.py::test_x", 3)
+
+
 def test_no_test_has_a_second_run_with_a_sanitizer(tree):
     assert tree.add_python("a", LATE_ONCE).test("--preset", "asan")[0] == 1
     assert tree.runs("a") == 1

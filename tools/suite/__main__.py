@@ -2,7 +2,8 @@
 
 The run fails if a test fails, if a test skips for a reason that tests/suite.toml does not permit, or if a test file
 has not run. If all failures of an entry are missed deadlines (tests/harness/waiting.py), these tests run once more,
-alone. With a sanitizer, no test runs again.
+alone. With a sanitizer, no test runs again. After a run without a fault, --repeat-changed tries to make the new and
+changed tests fail (repeats.py).
 """
 import argparse
 import collections
@@ -13,6 +14,7 @@ import re
 import sys
 
 import affected
+import repeats
 import reports
 from entries import SLOTS_PER_JOB, Build, Entry
 from reports import Outcome, Result
@@ -33,8 +35,14 @@ def parse_arguments() -> argparse.Namespace:
     parser.add_argument("--release-only", action="store_true")
     parser.add_argument("--changed-since", metavar="COMMIT")
     parser.add_argument("--touched-rooms", action="store_true", help="with --changed-since: only the tests of the changed rooms")
+    parser.add_argument("--repeat-changed", action="store_true", help="with --changed-since: repeat new and changed tests")
     parser.add_argument("--record-times", action="store_true")
-    return parser.parse_intermixed_args()
+    asked = parser.parse_intermixed_args()
+    if asked.changed_since == "":
+        asked.changed_since = affected.default_base(TREE)
+    if asked.repeat_changed and asked.changed_since is None:
+        parser.error("--repeat-changed needs --changed-since")
+    return asked
 
 
 def select(entries: list[Entry], rules: Rules, asked: argparse.Namespace) -> list[Entry]:
@@ -148,6 +156,8 @@ def main() -> int:
     faults = [fault for run in runs for fault in run.faults(rules)]
     faults += [f"data race: {path}" for path in build.race_reports()]
     faults += [f"has not run: {path}" for path in required if path not in judged]
+    if asked.repeat_changed and not faults:
+        faults += repeats.faults(build, entries, asked.changed_since, asked.jobs)
 
     print(f"\n{len(entries)} entries, {len(required)} test files")
     skips = collections.Counter(one.reason for one in outcomes if one.result is Result.SKIPPED)

@@ -27,21 +27,23 @@ def imported_names(text: str) -> list[str]:
     return names
 
 
+def git(tree: pathlib.Path, *arguments: str, check: bool = True) -> str:
+    done = subprocess.run(["git", *arguments], cwd=tree, capture_output=True, text=True, check=False)
+    if check and done.returncode:
+        raise SystemExit(f"git {' '.join(arguments)}: {done.stderr.strip()}")
+    return done.stdout
+
+
 def changed_files(tree: pathlib.Path, base: str) -> list[str]:
-    """Without a base, returns the changes of this branch, or else the uncommitted ones, or else those of the last commit."""
-    def git(*arguments: str, check: bool = True) -> list[str]:
-        done = subprocess.run(["git", *arguments], cwd=tree, capture_output=True, text=True, check=False)
-        if check and done.returncode:
-            raise SystemExit(f"git {' '.join(arguments)}: {done.stderr.strip()}")
-        return [name for name in re.split("[\0\n]", done.stdout) if name]
+    names = git(tree, "diff", "-z", "--name-only", "--no-renames", base, "--")
+    return [name for name in (names + git(tree, "ls-files", "-z", "-o", "--exclude-standard")).split("\0") if name]
 
-    def since(commit: str) -> list[str]:
-        return git("diff", "-z", "--name-only", "--no-renames", commit, "--") + git("ls-files", "-z", "-o", "--exclude-standard")
 
-    if base:
-        return since(base)
-    forks = [commit for branch in ("origin/main", "main") for commit in git("merge-base", "HEAD", branch, check=False)]
-    return since(forks[0] if forks else "HEAD") or since("HEAD~1")
+def default_base(tree: pathlib.Path) -> str:
+    """Returns the commit before the changes of this branch, or else the uncommitted ones, or else those of the last commit."""
+    forks = [git(tree, "merge-base", "HEAD", branch, check=False).strip() for branch in ("origin/main", "main")]
+    fork = next(filter(None, forks), "HEAD")
+    return fork if changed_files(tree, fork) else "HEAD~1"
 
 
 class Dependencies:
