@@ -91,7 +91,7 @@ def check_signed_names(shops, gateway_program):
     start_at(gateway, 100)
     wait_until(lambda: manager.status()["fleet"]["certificates_issued"] == 1, 60, "the renewal")
     wait_enrolled(gateway)
-    shown = json.loads(posthouse(shops.net, "pki", "show", managed.files_of(gateway)["cert"], "--json").stdout)
+    shown = json.loads(posthouse(shops.net, "pki", "show", managed.files_of(gateway)["cert"], "--json").stdout)  # once
     assert sorted(shown["names"]) == ["10.0.0.2", "::1", "shop-1", "shop-1.example"]
 
 

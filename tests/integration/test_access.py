@@ -383,8 +383,11 @@ def test_a_client_that_flaps_is_banned_for_a_while(gateway):
         assert pub(node, "a", None, "5", 1, "m", "-i", "nervous")[0] == 0
     wait_until(lambda: pub(node, "a", None, "5", 1, "m", "-i", "nervous")[0] != 0, SECONDS)
     assert pub(node, "a", None, "5", 1, "m", "-i", "calm")[0] == 0
-    row = json.loads(cli(node, "ban", "list", "--json"))["data"][0]
-    assert row["who"] == "nervous" and row["by"] == "flapping"
+
+    @eventually
+    def _():
+        row = json.loads(cli(node, "ban", "list", "--json"))["data"][0]
+        assert row["who"] == "nervous" and row["by"] == "flapping"
     wait_until(lambda: pub(node, "a", None, "5", 1, "m", "-i", "nervous")[0] == 0, SECONDS)
 
 
@@ -569,7 +572,7 @@ def test_sessions_are_removed_by_an_operator(gateway):
         client.connect().subscribe("t", 1)
         client.close()
     wait_until(lambda: mqtt(node, "connections") == 0, SECONDS, node.status)
-    rows = json.loads(cli(node, "clients", "list", "--json"))
+    rows = json.loads(cli(node, "clients", "list", "--json"))  # once
     assert [(r["clientid"], r["username"], r["connected"]) for r in rows["data"]] == [("a", None, False), ("b", None, False), ("c", "eva", False)]
     assert "127.0.0.1" in cli(node, "clients", "list", "--user", "eva")
     assert "removed 1 session" in cli(node, "clients", "remove", "a")

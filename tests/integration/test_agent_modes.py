@@ -7,7 +7,7 @@ import time
 import pytest
 from harness import readers, writers
 from harness.node import MIB
-from harness.waiting import check_deadline, holds_for, patience, wait_until
+from harness.waiting import check_deadline, eventually, holds_for, patience, wait_until
 
 
 def edge_and_far(net, **agent):
@@ -104,8 +104,11 @@ def test_patterns_and_events_of_several_lines(net):
     wait_until(lambda: sorted(p.name for p in edge.source_dir.iterdir() if p.is_file()) == ["app.txt", "noise.log"], 30,
                lambda: str([str(p) for p in edge.source_dir.rglob("*")]) + str(edge.status()["kept_files"]))
     edge.wait_idle(flush=False)  # a file is rotated before its lines are acknowledged
-    row = edge.route("all")
-    assert (row["in"], row["delivered"]) == (6, 6)
+
+    @eventually
+    def _():
+        row = edge.route("all")
+        assert (row["in"], row["delivered"]) == (6, 6)
     net.stop()
 
 

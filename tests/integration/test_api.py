@@ -26,7 +26,7 @@ def test_keys_decide_what_a_caller_may_do(served):
     status, login = stranger.ask("POST", "/api/v5/login", {"username": "grafana", "password": "wrong"})
     assert (status, login["code"]) == (401, "BAD_USERNAME_OR_PWD")
     served.wait_log("login_refused address=127.0.0.1 listener=api username=grafana")
-    guesses = [Api(served.api_port, ("ops", f"guess{i}")).ask("GET", "/api/v5/status")[0] for i in range(30)]
+    guesses = [Api(served.api_port, ("ops", f"guess{i}")).ask("GET", "/api/v5/status")[0] for i in range(30)]  # once
     assert set(guesses) == {401, 429}
     assert viewer.ask("GET", "/api/v5/status")[0] == 200, "other names are not locked out"
     wait_until(lambda: served.api.ask("GET", "/api/v5/status")[0] == 200, SECONDS, "the lock-out ends")

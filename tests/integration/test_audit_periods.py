@@ -190,5 +190,5 @@ def test_records_that_an_otlp_server_rejects_are_dropped_in_both_audits(net, req
     append(alone.source_dir / "orders/1.log", b"order 1\n" * 1000)
     for node in (dc, alone):
         wait_total(node, "delivered", 900)
-        row = node.restart().route("all")
+        row = node.restart().route("all")  # once
         assert (row["in"], row["delivered"], row["dropped"], row["dropped_by_target"]) == (1000, 900, 100, 100)

@@ -5,6 +5,7 @@ from harness.cluster import wait_status
 from harness.cluster_sessions import leave_session
 from harness.disks import free_bytes, needs_root, small_disk  # noqa: F401 (a fixture)
 from harness.node import MIB
+from harness.waiting import eventually
 import pytest
 
 MESSAGES = 1500
@@ -31,8 +32,11 @@ def test_local_traffic_continues_when_kept_messages_and_spool_are_full(make_clus
     assert not publisher.refused
     subscriber.wait(lambda: len(subscriber.received) == MESSAGES)
     wait_status(lambda: {"cluster_kept_full", "cluster_messages_dropped"} <= set(alarms(a)), a.status)
-    dropped = {row["reason"]: row["amount"] for row in a.status()["drops"] if row["about"] == "node b"}
-    assert 0 < dropped["peer_kept_full"] < MESSAGES - 100 and 0 < dropped["peer_queue_full"] < MESSAGES - 40
+
+    @eventually
+    def _():
+        dropped = {row["reason"]: row["amount"] for row in a.status()["drops"] if row["about"] == "node b"}
+        assert 0 < dropped["peer_kept_full"] < MESSAGES - 100 and 0 < dropped["peer_queue_full"] < MESSAGES - 40
 
     advice = alarms(a)["cluster_kept_full"]
     if etcd:

@@ -204,11 +204,14 @@ def on_terminal(node, answer, *words):
 
 def check_loss_is_recorded(node, sessions):
     wait_status(lambda: "member_given_up" in alarms(node), node.status)
-    losses = json.loads(ask(node, "audit", "--json").stdout)["losses"]
-    assert {row["node"]: row["sessions"] for row in losses} == sessions
-    assert "given up at" in ask(node, "audit").stdout
+
+    @eventually
+    def _():
+        losses = json.loads(ask(node, "audit", "--json").stdout)["losses"]
+        assert {row["node"]: row["sessions"] for row in losses} == sessions
+    assert "given up at" in ask(node, "audit").stdout  # once
     assert ask(node, "alarms", "resolve", "member_given_up").returncode == 0
-    assert "member_given_up" not in alarms(node)
+    assert "member_given_up" not in alarms(node)  # once
 
 
 def test_force_leave_lists_and_records_the_sessions_without_a_replica(make_cluster, device):

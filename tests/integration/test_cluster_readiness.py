@@ -68,7 +68,7 @@ def test_a_new_subscription_gets_the_kept_messages_and_learns_of_the_rest(make_c
     publisher = device(a, "publisher", durable=False).publish(topic, range(2000), 1).wait_idle()
     assert not publisher.refused
     wait_status(lambda: "cluster_kept_full" in alarms(a), a.view)
-    given_up = sum(row["amount"] for row in a.status()["drops"] if row["reason"] == "peer_kept_full")
+    given_up = sum(row["amount"] for row in a.status()["drops"] if row["reason"] == "peer_kept_full")  # once
     assert 0 < given_up < 2000
     cluster.heal()
     subscriber.wait(lambda: len(set(subscriber.received)) + given_up == 2000 and subscriber.connections[0].lost)

@@ -78,7 +78,7 @@ def test_status_as_a_check(net):
     append(edge.source_dir / "clicks/1.log", b"one\n")
     late = wait_until(lambda: (done := edge.command("status", "--check", "--lag", "1s", *config)).returncode == 1 and done, 20)
     assert late.stdout
-    problems = json.loads(edge.command("status", "--check", "--lag", "1s", "--json", *config).stdout)
+    problems = json.loads(edge.command("status", "--check", "--lag", "1s", "--json", *config).stdout)  # once
     assert problems["ok"] is False and problems["problems"]
     assert edge.command("status", "--lag", "1s", *config).returncode == 2, "only with --check"
     listed = json.loads(edge.command("upstream", "list", "--json", *config).stdout)["data"]

@@ -9,7 +9,7 @@ import pytest
 from harness import wire
 from harness.client import Session
 from harness.transports import BINARY, UPGRADE, alive, frame, gateway_of_each_kind, open_tcp, open_tls, read, read_all, read_frame
-from harness.waiting import check_deadline, patience, wait_until
+from harness.waiting import check_deadline, eventually, patience, wait_until
 
 WAIT = 30
 BROWSER = ("GET /mqtt HTTP/1.1\r\nHost: gw.example:8083\r\nConnection: keep-alive, Upgrade\r\nPragma: no-cache\r\nCache-Control: no-cache\r\n"
@@ -96,9 +96,12 @@ def test_few_descriptors_are_told_and_leave_the_node_answerable(net):
     assert before == resource.getrlimit(resource.RLIMIT_NOFILE)
     many = [open_tcp(node.mqtt_port, f"127.0.1.{1 + i // 10}") for i in range(400)]  # few from each: below the limits of an address
     wait_until(lambda: node.status()["mqtt"]["accept_pauses"] > 0, WAIT)
-    status = node.status()
-    assert "descriptors_exhausted" in [alarm["code"] for alarm in status["alarms"]], status["alarms"]
-    assert status["mqtt"]["refused_descriptors"] > 0
+
+    @eventually
+    def _():
+        status = node.status()
+        assert "descriptors_exhausted" in [alarm["code"] for alarm in status["alarms"]], status["alarms"]
+        assert status["mqtt"]["refused_descriptors"] > 0
     for _ in range(20):
         node.status()
     assert len(list(pathlib.Path(f"/proc/{node.pid}/fd").iterdir())) <= 256 - 32

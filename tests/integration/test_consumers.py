@@ -298,7 +298,7 @@ def test_a_replay_reaches_one_target_as_new_events_and_the_audit_adds_up(net):
     node.start()
     net.wait_drained()
     assert output(far, "read", "clicks") == written * 2 and output(node, "read", "clicks") == written
-    audit = json.loads(node.command("audit", "--json", "-c", str(node.config_path)).stdout)
+    audit = json.loads(node.command("audit", "--json", "-c", str(node.config_path)).stdout)  # once
     assert audit["sound"] and [(row["in"], row["replayed"]) for row in audit["data"]] == [(30_000, 0), (60_000, 30_000)]
     assert node.route("all", "far")["retried"] == 0
 

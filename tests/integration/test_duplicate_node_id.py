@@ -2,7 +2,7 @@
 import shutil
 
 from harness import writers
-from harness.waiting import wait_until
+from harness.waiting import eventually, wait_until
 
 
 def test_two_nodes_with_one_id_are_named(net):
@@ -26,6 +26,9 @@ def test_two_nodes_with_one_id_are_named(net):
     def twins():
         return [alarm for alarm in far.status()["alarms"] if alarm["code"] == "node_id_twice"]
     wait_until(twins, 60, lambda: far.log()[-3000:])
-    text = str(twins()[0])
-    assert "one at 127.0.0.1" in text and "two at 127.0.0.1" in text, text
+
+    @eventually
+    def _():
+        text = str(twins()[0])
+        assert "one at 127.0.0.1" in text and "two at 127.0.0.1" in text, text
     assert "node_id_twice" in far.log()

@@ -95,5 +95,5 @@ def test_an_alarm_names_an_authority_a_year_before_its_end(shops):
     manager.stop()
     renew_at(shops, manager, 3300)
     wait_alarm(start_at(manager, 3300), "authority_expires", str(manager.tables["tls"]["ca"]))
-    (alarm,) = [one for one in manager.status()["alarms"] if one["code"] == "authority_expires"]
+    (alarm,) = [one for one in manager.status()["alarms"] if one["code"] == "authority_expires"]  # once
     assert alarm["about"].startswith("authority posthouse CA")

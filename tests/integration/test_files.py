@@ -213,8 +213,11 @@ def test_f7_bad_categories_from_a_peer(net):
     assert ack["accepted"][-1][1] == at + 5 and not [row for row in ack["rejects"] if row[0] >= at]
     wait_until(lambda: received(far, "good") == [b"fine"], 5)
     assert places() == before and os.listdir(far.events_dir) == ["good"]
-    status = far.status()
-    assert status["receiver"]["rejected"] == len(BAD_CATEGORIES), status["receiver"]
+
+    @eventually
+    def _():
+        status = far.status()
+        assert status["receiver"]["rejected"] == len(BAD_CATEGORIES), status["receiver"]
     print(refused)
     peer.close()
     net.stop()

@@ -77,11 +77,11 @@ def test_status_names_what_waits_and_where(net):
     relay.stop()
     append(edge.source_dir / "clicks/1.log", b"".join(b"line %d\n" % n for n in range(100)))
     wait_until(edge.waiting, 10, edge.status)
-    row = edge.route("all")
+    row = edge.route("all")  # once
     assert row["target"] == "next" and row["delivered"] == 0
     assert row["queued"] == 100 or row["unread_bytes"] == 790, row
     wait_until(lambda: edge.route("all")["oldest_unacked_seconds"] >= 1, 10)
-    text = edge.command("status", "-c", str(edge.config_path))
+    text = edge.command("status", "-c", str(edge.config_path))  # once
     assert text.returncode == 0 and "all" in text.stdout and "next" in text.stdout and re.search(r"\b(790 B|100)\b", text.stdout), text
     by_socket = edge.command("status", "--json", "--socket", str(edge.folder / "api.sock"))
     assert by_socket.returncode == 0 and '"routes"' in by_socket.stdout

@@ -152,7 +152,7 @@ def test_a_refusal_costs_one_line(net, mock):
     @eventually
     def _():
         assert edge.total("dead_lettered") == 2
-    letters = edge.command("dead-letter", "list", "-c", str(edge.config_path)).stdout
+    letters = edge.command("dead-letter", "list", "-c", str(edge.config_path)).stdout  # once
     assert "Message size too large" in letters and "message_max" in letters
     audited(edge)
 

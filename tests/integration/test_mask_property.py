@@ -218,7 +218,7 @@ def check(net, rng):
         wait_until(finished, 60, lambda: f"{node.status()['routes']}\n{node.log()}")
         wait_until(lambda: siem.out.read_bytes().count(b"\n") >= len(events.marks), 60)
         wait_until(lambda: "HTTP 503" in str(node.status()["upstreams"]), 60)
-        shown = read_all(Api(api_port, add_key(node, "viewer", "viewer")))
+        shown = read_all(Api(api_port, add_key(node, "viewer", "viewer")))  # once
         assert {"/api/v5/status", "/api/v5/spool/dead-letters"} <= shown.keys()
         node.stop()
         far.stop()

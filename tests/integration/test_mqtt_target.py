@@ -29,7 +29,7 @@ def test_a_prompt_subscriber_gets_a_whole_backlog(net):
     wait_until(lambda: len(got.messages) >= LINES, 120, lambda: f"{len(got.messages)} of {LINES}: {node.status()}")
     node.wait_idle(flush=False)
     assert got.payloads() == expected
-    status = node.status()
+    status = node.status()  # once
     assert status["mqtt"]["dropped_queue_full"] == 0
     assert node.route("all")["delivered"] == LINES
     node.balanced()

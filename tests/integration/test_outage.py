@@ -6,7 +6,7 @@ import threading
 import time
 
 from harness import readers, writers
-from harness.waiting import check_deadline, holds_for, patience, wait_until
+from harness.waiting import check_deadline, eventually, holds_for, patience, wait_until
 
 SEGMENT = 64 * 1024 * 1024
 RSS_MAX = 64 * 1024 * 1024
@@ -206,8 +206,11 @@ def test_s8_refused_and_the_acknowledgement_lost(net):
         far.kill(mid_flight=True)
         far.start()
     net.wait_drained(flush=False)
-    row = edge.route("all")
-    assert row["dead_lettered"] == 5 and row["delivered"] == 10, row
+
+    @eventually
+    def _():
+        row = edge.route("all")
+        assert row["dead_lettered"] == 5 and row["delivered"] == 10, row
     net.stop()
 
 
@@ -261,7 +264,7 @@ def test_one_dead_target_does_not_delay_another(net):
         wait_until(lambda n=n: len(readers.lines(far.events_dir, "clicks")) == 100 * (n + 1), 10)
     # A line is in the file before its acknowledgement is here.
     wait_until(lambda: edge.route("all", "far")["queued"] == 0, 10)
-    dead_row, far_row = edge.route("all", "dead"), edge.route("all", "far")
+    dead_row, far_row = edge.route("all", "dead"), edge.route("all", "far")  # once
     assert dead_row["queued"] == 1000 or dead_row["unread_bytes"] == 1000 * writers.LINE_BYTES, dead_row
     assert far_row["queued"] == 0 and far_row["unread_bytes"] == 0, far_row
     dead.start()

@@ -81,7 +81,7 @@ def test_an_upstream_is_unreachable_only_after_an_attempt_failed(net):
     edge.wait_log("alarm_raised code=upstream_unreachable about=\"upstream next\"")
     far.start()
     edge.wait_log("alarm_cleared code=upstream_unreachable")
-    listed = edge.command("alarms", "list", "--history", "--json", "-c", str(edge.config_path))
+    listed = edge.command("alarms", "list", "--history", "--json", "-c", str(edge.config_path))  # once
     assert listed.returncode == 0, listed.stderr
     alarm = next(one for one in json.loads(listed.stdout)["data"] if one["code"] == "upstream_unreachable")
     assert alarm["severity"] == "error" and alarm["until_at"]

@@ -209,7 +209,7 @@ def test_compared_values_are_redacted_and_are_no_events(sites):
         node.wait_idle(WAIT)
         assert {(row["in"], row["dropped"]) for row in node.status()["routes"] if row["route"] in ("shops", "all")} == {
             (1, 0)}  # once
-        done = node.command("audit", "-c", str(node.config_path))
+        done = node.command("audit", "-c", str(node.config_path))  # once
         assert done.returncode == 0, done.stdout + done.stderr
 
 

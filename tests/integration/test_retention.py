@@ -27,9 +27,12 @@ def test_old_chunks_and_what_is_too_much_go_and_are_counted_by_reason(net):
     # The disk thread deletes the chunks, and the node counts them when that job has ended.
     wait_until(lambda: sum(files_status(far)[name] for name in ("expired_bytes", "over_max_bytes")) >=
                20_300 * writers.LINE_BYTES - bytes_below(far.events_dir / "much"), 20, lambda: files_status(far))
-    counted = files_status(far)
-    assert counted["expired_bytes"] == 300 * writers.LINE_BYTES and counted["expired_chunks"] >= 1, counted
-    assert counted["over_max_bytes"] == 20_000 * writers.LINE_BYTES - bytes_below(far.events_dir / "much"), counted
+
+    @eventually
+    def _():
+        counted = files_status(far)
+        assert counted["expired_bytes"] == 300 * writers.LINE_BYTES and counted["expired_chunks"] >= 1, counted
+        assert counted["over_max_bytes"] == 20_000 * writers.LINE_BYTES - bytes_below(far.events_dir / "much"), counted
     left = [int(line.split(b" ")[1]) for line in readers.lines(far.events_dir, "much")]
     # By the order of arrival: lines that are appended while the agent renames the file come after those of its
     # successor.
@@ -132,7 +135,7 @@ def test_events_over_a_quota_become_dead_letters_where_that_is_asked_for(net):
     writers.append_lines(edge.source_dir / "modest/1.log", "m", 0, 100)
     net.wait_drained(written={"g": sent, "m": 100})
     assert len(readers.lines(far.events_dir, "modest")) == 100
-    letters = edge.total("dead_lettered")
+    letters = edge.total("dead_lettered")  # once
     assert len(readers.lines(far.events_dir, "greedy")) + letters == sent
     assert files_status(far)["over_quota"] > 0
     edge.balanced()

@@ -76,7 +76,7 @@ def test_each_event_survives_an_outage_of_the_bucket_and_a_lost_disk(net, each_b
     send(edges, range(4, 8))
     victim = max(receivers, key=lambda one: one.total("queued"))
     wait_until(lambda: "upstream_unreachable" in alarms(victim), 120, victim.status)
-    forgotten = victim.total("delivered")  # the bucket has them, but their count is lost with the disk
+    forgotten = victim.total("delivered")  # once: the bucket has them, but their count is lost with the disk
     assert victim.total("queued") > 0
     wipe(victim)
     send(edges, range(8, ROUNDS))

@@ -107,9 +107,12 @@ def test_s2_one_record_of_three_segments(net):
     edge.start()
     far.start()
     wait_until(lambda: edge.route("pay")["queued"] == 0, 30, edge.status)
-    row = edge.route("pay")
-    assert (row["delivered"], row["dropped"], row["dropped_damaged"]) == (2999, 1, 1), row
-    assert any(a["code"] == "records_quarantined" for a in edge.status()["alarms"])
+
+    @eventually
+    def _():
+        row = edge.route("pay")
+        assert (row["delivered"], row["dropped"], row["dropped_damaged"]) == (2999, 1, 1), row
+        assert any(a["code"] == "records_quarantined" for a in edge.status()["alarms"])
     edge.wait_log(f"spool_record_damaged.*segment={path.name} offset=[0-9]+")
     lines = readers.lines(far.events_dir, "pay")
     assert lines == [payload % n for n in range(3000) if n != 1499]

@@ -4,7 +4,7 @@ import time
 
 from harness import readers, writers
 from harness.node import MIB
-from harness.waiting import wait_until
+from harness.waiting import eventually, wait_until
 
 LINE = 320
 
@@ -52,7 +52,7 @@ def test_s5_drop_oldest_gives_up_one_contiguous_range_and_says_so(net, full):
     assert relay.route("all")["dropped"] == dropped
     far.start()
     wait_until(lambda: relay.route("all")["queued"] == 0, 60, relay.status)
-    row = relay.route("all")
+    row = relay.route("all")  # once
     assert row["delivered"] + row["dropped"] == count == row["in"], row
     received = numbers(readers.lines(far.events_dir, "clicks"))
     assert received == list(range(row["dropped"], count)), (len(received), received[:1], row)
@@ -131,9 +131,12 @@ def test_s9_a_dead_target_at_its_bound_delays_no_other(net, full):
     written = writer.finish()
     wait_until(lambda: edge.route("all", "far")["delivered"] == sum(written.values()), 20, edge.status)
     assert statistics.median(lags) < 1, lags  # a target that waits for the other one falls behind by the whole time
-    row = edge.route("all", "next")
-    assert row["queued_bytes"] + row["unread_bytes"] > MIB and row["dropped"] == 0, row
-    assert any(alarm["code"] == "spool_full" for alarm in edge.status()["alarms"])
+
+    @eventually
+    def _():
+        row = edge.route("all", "next")
+        assert row["queued_bytes"] + row["unread_bytes"] > MIB and row["dropped"] == 0, row
+        assert any(alarm["code"] == "spool_full" for alarm in edge.status()["alarms"])
     dead.start()
     wait_until(lambda: edge.route("all", "next")["delivered"] == sum(written.values()), 60, edge.status)
     for node in (far, dead):

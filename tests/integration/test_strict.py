@@ -108,14 +108,14 @@ def test_an_owner_that_will_never_come_back_is_given_up_by_hand(net, rng):
     other.start()
     written = producer.finish()
     wait_until(lambda: waits(edge), 20, lambda: edge.status()["upstreams"])
-    (alarm,) = waits(edge)
+    (alarm,) = waits(edge)  # once
     assert gone.link in alarm["about"] and "posthouse upstream forget next " + gone.link in alarm["text"], alarm
     edge.stop()
     edge.tables["upstream"][0]["addresses"] = [other.link]
     edge.write_config()
     edge.start()
     wait_until(lambda: len(waits(edge)) == 1, 20, lambda: edge.status()["upstreams"])  # the other owner has answered
-    (alarm,) = waits(edge)
+    (alarm,) = waits(edge)  # once
     assert "configured" in alarm["text"], alarm
 
     asked = edge.command("upstream", "forget", "next", other.link, "--socket", edge.tables["api"]["socket"])

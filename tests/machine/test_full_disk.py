@@ -16,7 +16,7 @@ def test_a_full_disk_is_repaired_over_ssh(new_gateway):
         machine.start()
         admin.wait(60)
     machine.wait(lambda: admin.run("status").returncode == 0, "the status", machine.seconds() + 30)
-    status = admin.run("status")
+    status = admin.run("status")  # once
     assert "disk" in status.stdout, status
     for text in (CONFIGURATION + "# 1\n", CONFIGURATION + "# 2\n", CONFIGURATION):
         applied = admin.run("config", "apply", "--no-confirm", text=text)

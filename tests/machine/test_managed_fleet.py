@@ -168,7 +168,7 @@ def test_an_update_continues_after_a_power_cut(shops, updates):
     machine.start()
     shops.wait_phases("done", seconds=1200)
     assert shops.starts_of(updates[0]) == 1
-    relayed = shops.relay.status()["fleet"]
+    relayed = shops.relay.status()["fleet"]  # once
     assert relayed["update_bytes"] == size and (relayed["requests_ok"] - before) * 48 * 1024 < 1.3 * size
     shops.sell()
     shops.check_sales()
