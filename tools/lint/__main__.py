@@ -7,6 +7,7 @@
   classes              a class above the limits has its size in appliance/large_classes.toml, and does not grow
   disk formats         code takes prefixes and versions from the table of stored records, whose released rows stay
   language             comments and documents name their subject: at most 3 vague words per 1,000 in a changed file
+  live reads           a test does not assert the live state of a node directly after a wait
   format               clang-format-19 on every C++ file; Prettier and strict tsc on the whole dashboard
   linters              on new files (new_files.py): clang-tidy-19 (--all: on all), flake8, mypy, shellcheck and ESLint
   static analyzer      on the edited ones among the files of clang-tidy (edits.py; --analyze: on all of them)
@@ -30,6 +31,7 @@ import floors
 import formats
 import language
 import linter
+import live_reads
 import manual
 import new_files
 import python_lint
@@ -128,7 +130,8 @@ def main():
     with concurrent.futures.ProcessPoolExecutor(min(linter.JOBS, 4)) as pool:
         reports = [pool.submit(language.check, ROOT, files, set(changed_files(asked.base))),
                    pool.submit(check_structure, files, cpp, asked.lengths)]
-        rules = [pool.submit(floors.check, ROOT, cpp), *(pool.submit(rule.check, ROOT, files) for rule in (text, scripts, formats, manual))]
+        rules = [pool.submit(floors.check, ROOT, cpp),
+                 *(pool.submit(rule.check, ROOT, files) for rule in (text, scripts, formats, manual, live_reads))]
         faults += run_linters(files, cpp, asked)
     for rule in rules:
         faults += rule.result()
