@@ -132,7 +132,7 @@ class Chunks(Backlog):
         node = self.node.start()
         assert wait_lines(node, "unsynced", 3) == ["0", "1", "2"]
         wait_until(lambda: alarms(node).get("chunks_shortened", "").startswith("1 chunk "), 30, node.status)
-        assert self.charted() >= facts["charted"]
+        assert self.charted() >= facts["charted"]  # once
         rival = node.command("events", "confirm", "slow", "--consumer", "job", "--lease", "two", "end", "-c", node.config_path)
         assert rival.returncode == 4, rival
         assert self.read("job", "--lease", "one", "--format", "lines") == b"".join(self.LINES)

@@ -101,7 +101,7 @@ def check(net, folder):
         shops.start_agent(done)
         shops.start_agent(pending)
         shops.wait_phases("done", "done")
-        assert [one.status()["site"] for one in (done, pending)] == ["planned"] * 2
+        assert [one.status()["site"] for one in (done, pending)] == ["planned"] * 2  # once
         shops.write(done, pending, invited)
         shops.check_delivered()
         assert must(done, "config", "history") == history, "a plan is applied once"

@@ -141,7 +141,7 @@ class Mirror(Backlog):
         assert numbers(messages_of(self.display(), 10)) == list(range(10))
         self.gateway.wait_idle()
         assert sites.retained(self.dc, "shops/#") == {self.LAMP: "on"}
-        assert [node.status()["mqtt"]["damaged_records"] for node in self.net.nodes] == [0, 0]
+        assert [node.status()["mqtt"]["damaged_records"] for node in self.net.nodes] == [0, 0]  # once
 
 
 class Evacuation(Backlog):
@@ -186,4 +186,4 @@ class Evacuation(Backlog):
         assert a.request("GET", "/load_rebalance/status").document["process"] == "evacuation"
         assert stored_numbers(self.far, "events", 5) == list(range(5)) and stored_numbers(self.far, "pay", 1) == [1]
         sites.wait_retained(b, {"state/kept": "2"}, "state/#")
-        assert [node.status()["mqtt"]["damaged_records"] for node in self.cluster] == [0, 0]
+        assert [node.status()["mqtt"]["damaged_records"] for node in self.cluster] == [0, 0]  # once

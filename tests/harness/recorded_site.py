@@ -339,7 +339,7 @@ class Site:
         self.wait_counter(self.gateway, "clicks", "delivered", lines)
         self.wait_counter(self.relay, "all", "delivered", lines + payments)
         assert readers.lines(far.events_dir, "clicks") == self.source.read_bytes().splitlines()
-        assert self.gateway.route("clicks")["duplicate"] == 0, "the agent has continued at its cursor"
+        assert self.gateway.route("clicks")["duplicate"] == 0, "the agent has continued at its cursor"  # once
         topics = ["wanted"] if "server_upstreams" in self.lacks else ["wanted", "bridged"]
         remote = messages_of(resume(far, "remote"), 5 * len(topics))
         for topic in topics:

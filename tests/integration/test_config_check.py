@@ -66,7 +66,7 @@ def test_an_unfinalized_node_reminds_after_two_weeks(net):
         node.stop()
         node.launch(**shifted_clock(f"+{days}d"))
         node.wait_ready()
-        shown = fleet.verb(node, "status")
+        shown = fleet.verb(node, "status")  # once
         assert shown.returncode == 0 and ("NOTICE this node was upgraded" in shown.stdout) == (days == 15), shown
     finalize(node)
     assert "notices" not in node.status()

@@ -45,7 +45,7 @@ def test_a_manager_keeps_its_fleet_over_an_upgrade_and_a_rollback(shops, program
         shops.write(*gateways)
         previous.switch(manager, next_program)
         shops.wait_phases(*["done"] * len(gateways))
-        assert {one.status()["site"] for one in gateways} == {f"site-{number}"}
+        assert {one.status()["site"] for one in gateways} == {f"site-{number}"}  # once
     shops.check_delivered()
 
 
@@ -59,7 +59,7 @@ def test_an_old_gateway_takes_the_template_that_it_missed_and_a_plan_finalizes_i
     shops.roll_out([first, late], template=None, finalize=True)
     shops.start_agent(late.start())
     shops.wait_phases("done", "done")
-    assert late.status()["site"] == "planned"
+    assert late.status()["site"] == "planned"  # once
     shops.write(first, late)
     shops.kill_agent("shop-2")
     assert levels.level_of(previous.switch(late, program)) == levels.OLD

@@ -89,4 +89,4 @@ def test_retained_and_expiring_messages_pass_in_both_directions(net, program, ol
         sites.mend(gateway, relay)
         for node in dc, gateway:
             wait_retained(node, {STATE: "after the outage", LAMP: "OFF"})
-            assert [row for row in node.status()["routes"] if row["dead_lettered"] or row["dropped"]] == []
+            assert [row for row in node.status()["routes"] if row["dead_lettered"] or row["dropped"]] == []  # once

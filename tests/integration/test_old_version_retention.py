@@ -94,7 +94,7 @@ def test_sessions_of_the_older_format_keep_their_expiry_and_can_go_back(net, pro
     node.stop()
     node.program = program
     node.launch(**shifted_clock("+3h")).wait_ready()
-    assert (expiry_of(node, "pump"), expiry_of(node, "new")) == (30 * DAY, 3600)
+    assert (expiry_of(node, "pump"), expiry_of(node, "new")) == (30 * DAY, 3600)  # once
     check_kept(node, "new", 20, **VERSION_5)
     node.stop()
     node.program = old

@@ -89,7 +89,7 @@ def test_expiring_keys_leave_the_records_of_spool_copies_alone(net, peers, devic
         for route in routes:
             device(other, f"{route}-{numbers[0]}", durable=False).publish(f"{route}/1", numbers, 1).wait_idle().stop()
     publish(range(5))
-    other.kill()
+    other.kill(mid_flight=True)
     shutil.rmtree(other.data)
     other.data.mkdir()
     cluster.start()

@@ -80,7 +80,7 @@ def test_a_new_certificate_ends_the_alarm(net):
     assert edge.command("pki", "issue", net.folder / "pki", "gw-17", "--role", "node").returncode == 0
     edge.start()
     far.wait_log("link_session_opened")
-    assert role_alarms(far) == []
+    assert role_alarms(far) == []  # once
     net.stop()
 
 
