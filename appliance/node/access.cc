@@ -33,6 +33,8 @@ admin::AccessApi::MakeUser user_maker(const Ports& ports) {
   };
 }
 
+constexpr const char* kOthersPlace = "broker";  // [broker.jwt] and [broker.http], which serve all realms
+
 std::string realm_place(const std::string& realm) {
   return "realm/" + realm;
 }
@@ -74,13 +76,18 @@ std::unique_ptr<Access> Access::open(AccessMaterial material, const Ports& ports
   return out;
 }
 
+/// While tokens or a server decide about logins, they refuse unknown names themselves.
+bool Access::needs_locked_user(const std::string& realm) const {
+  return history_->contains(realm_place(realm)) || (!others_decide_ && history_->contains(kOthersPlace));
+}
+
 void Access::guard_realms(AccessMaterial& material) {
-  const bool for_all_realms = material.tokens || material.asks_server;
-  if (for_all_realms) history_->add(realm_place({}));
+  others_decide_ = material.tokens || material.asks_server;
+  if (others_decide_) history_->add(kOthersPlace);
   for (security::PolicyData& realm : material.policy.realms) {
-    if (for_all_realms || !realm.users.empty())
+    if (!realm.users.empty())
       history_->add(realm_place(realm.realm));
-    else if (history_->contains(realm_place(realm.realm)))
+    else if (needs_locked_user(realm.realm))
       realm.users.emplace(kLockedName, locked_user());
   }
 }
@@ -89,7 +96,7 @@ void Access::publish_policy() {
   policy_ = stored_policy_;
   if (policy_->has_users()) {
     history_->add(realm_place({}));
-  } else if (history_->contains(realm_place({}))) {
+  } else if (needs_locked_user({})) {
     auto guarded = std::make_shared<security::Policy>(*policy_);
     const security::User locked = locked_user();
     guarded->set_user(kLockedName, &locked);

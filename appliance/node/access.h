@@ -56,10 +56,12 @@ class Access {
   Access() = default;
   void set_tokens(AccessMaterial& material);
   void publish_tokens();
+  bool needs_locked_user(const std::string& realm) const;
   void guard_realms(AccessMaterial& material);
   void publish_policy();
 
   std::unique_ptr<access::CredentialHistory> history_;
+  bool others_decide_ = false;
   security::PolicyPtr stored_policy_;  // policy_ may have one more user: see publish_policy()
   security::PolicyPtr policy_;
   broker::TokenOptionsPtr configured_tokens_;

@@ -1,4 +1,4 @@
-// CredentialHistory: the places of a node that have ever checked credentials: a realm, or an input.
+// CredentialHistory: the places of a node that have ever checked credentials, such as a realm or an input.
 //
 // A broker without users ignores the password of a client that could also connect anonymously, and an input on loopback
 // needs no token. If that depended on the present credentials alone, removing the last one would admit its holder and
