@@ -28,11 +28,11 @@ std::string id_key(std::string_view prefix, StreamId id) {
   return key;
 }
 
-Result<uint8_t> check_version(Reader& in, std::string_view what, uint8_t newest = kVersion) {
+Result<> check_version(Reader& in, std::string_view what, uint8_t expected = kVersion) {
   auto version = in.fixed<uint8_t>();
-  if (in.ok() && version > newest) return fail(errors::newer_version, std::string(what));
-  if (!in.ok() || version == 0) return fail(errors::malformed, std::string(what));
-  return version;
+  if (in.ok() && version > expected) return fail(errors::newer_version, std::string(what));
+  if (!in.ok() || version != expected) return fail(errors::malformed, std::string(what));
+  return {};
 }
 
 Result<> check_end(const Reader& in, std::string_view what) {
@@ -99,7 +99,7 @@ Result<GenerationRecord> decode_generation(ByteView key, ByteView value) {
   GenerationRecord r;
   r.id = StreamId{load_key(key.data() + kGenerationPrefix.size())};
   Reader in(value);
-  PH_ASSIGN(uint8_t version, check_version(in, kWhat, kGenerationVersion));
+  PH_TRY(check_version(in, kWhat, kGenerationVersion));
   auto state = in.fixed<uint8_t>();
   if (state > static_cast<uint8_t>(GenerationState::ended)) return fail(errors::malformed, std::string(kWhat));
   r.state = static_cast<GenerationState>(state);
@@ -114,7 +114,7 @@ Result<GenerationRecord> decode_generation(ByteView key, ByteView value) {
   r.category = in.sized();
   r.directory = in.sized();
   r.name = in.sized();
-  uint8_t flags = version == 1 ? 0 : in.fixed<uint8_t>();
+  uint8_t flags = in.fixed<uint8_t>();
   if (flags > (kTruncated | kCopy)) return fail(errors::malformed, std::string(kWhat));
   r.truncated = (flags & kTruncated) != 0;
   r.copy = (flags & kCopy) != 0;
@@ -148,7 +148,7 @@ std::string encode(const CursorRecord& r) {
 Result<CursorRecord> decode_cursor(ByteView value) {
   constexpr std::string_view kWhat = "cursor record";
   Reader in(value);
-  PH_ASSIGN(uint8_t version, check_version(in, kWhat, kCursorVersion));
+  PH_TRY(check_version(in, kWhat, kCursorVersion));
   CursorRecord r;
   r.stream = StreamId{in.fixed<uint64_t>()};
   r.settled = in.varint();
@@ -164,8 +164,8 @@ Result<CursorRecord> decode_cursor(ByteView value) {
   if (!names || flags > kEnded || r.read < r.settled || (r.end && *r.end < r.settled) || length > kWindowMax ||
       length > r.window.end)
     return fail(errors::malformed, std::string(kWhat));
-  r.reserved = version == 1 ? UINT64_MAX : in.varint();
-  uint64_t past = version == 1 ? 0 : in.varint();
+  r.reserved = in.varint();
+  uint64_t past = in.varint();
   if (past > kPastMax) return fail(errors::malformed, std::string(kWhat));
   for (uint64_t before = 0; past > 0 && in.ok(); --past) {
     PastStream& p = r.past.emplace_back();

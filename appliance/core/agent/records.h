@@ -4,12 +4,12 @@
 //   a/g/ <8 id, big-endian>            generation, version 2
 //     u8 version; u8 state; u64 device; u64 inode; i64 birth; u64 boot; varint order; varint latest verified size of
 //     its own; prefix (fingerprint.h); sized group; sized category; sized directory; sized name; u8 flags (bit 0:
-//     truncated, bit 1: copy). Version 1 ends after the name.
+//     truncated, bit 1: copy).
 //   a/c/ <8 id, big-endian> <target>   cursor, version 2
 //     u8 version; u64 stream; varint settled; varint far; varint read - settled; u8 flags (bit 0: ended, then varint
 //     end - settled); varint window end, varint window length, u64 window hash; varint number of receivers, each sized;
 //     varint reserved; varint number of past streams, each: u64 stream, varint until, varint number of receivers, each
-//     sized. Version 1 ends after the receivers.
+//     sized.
 //   c/a/ <route> / <target>            counters, version 1
 //     u8 version; varint delivered, duplicate, maybe_duplicate, dropped, dropped_bytes, dead_lettered
 //   c/v/ <route> / <target>            counters whose dropped_bytes replace those above; for sinks of this node

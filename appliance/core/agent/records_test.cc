@@ -48,16 +48,6 @@ TEST(AgentRecords, generation_round_trips) {
   EXPECT_TRUE(got->truncated && got->copy);
 }
 
-TEST(AgentRecords, a_generation_of_version_1_is_neither_truncated_nor_a_copy) {
-  std::string bytes = encode(generation());
-  bytes.pop_back();
-  bytes[0] = 1;
-  auto got = decode_generation(generation_key(StreamId{1}), bytes);
-  ASSERT_TRUE(got.has_value());
-  EXPECT_EQ(got->name, generation().name);
-  EXPECT_FALSE(got->truncated || got->copy);
-}
-
 TEST(AgentRecords, cursor_round_trips) {
   CursorRecord r = cursor();
   auto got = decode_cursor(encode(r));
@@ -101,20 +91,6 @@ TEST(AgentRecords, a_newer_version_is_told_apart_from_damage) {
   EXPECT_EQ(decode_counters(n).error().code, errors::newer_version);
   g[0] = 0;
   EXPECT_EQ(decode_generation(generation_key(StreamId{1}), g).error().code, errors::malformed);
-}
-
-TEST(AgentRecords, a_cursor_of_version_1_says_nothing_of_what_was_reserved) {
-  CursorRecord r = cursor();
-  r.reserved = 0;
-  r.past.clear();
-  std::string bytes = encode(r);
-  bytes.resize(bytes.size() - 2);
-  bytes[0] = 1;
-  auto got = decode_cursor(bytes);
-  ASSERT_TRUE(got.has_value());
-  EXPECT_EQ(got->receivers, r.receivers);
-  EXPECT_EQ(got->reserved, UINT64_MAX);
-  EXPECT_TRUE(got->past.empty());
 }
 
 TEST(AgentRecords, bit_flips_never_crash_and_never_break_the_bounds) {

@@ -26,7 +26,7 @@ std::optional<CursorEntry> decode_cursor(ByteView bytes) {
   CursorEntry e;
   Reader in(bytes);
   const auto version = in.fixed<uint8_t>();
-  const bool known = version >= 1 && version <= kCursorVersion;
+  const bool known = version >= 3 && version <= kCursorVersion;
   for (uint64_t* n : {&e.settled, &e.events, &e.began, &e.dropped, &e.dropped_damaged, &e.dead_lettered, &e.duplicate,
                       &e.maybe_duplicate})
     *n = in.varint();
@@ -36,11 +36,7 @@ std::optional<CursorEntry> decode_cursor(ByteView bytes) {
     d.last = d.first + in.varint();
     d.events = in.varint();
   }
-  if (version >= 2) e.dropped_expired = in.varint();
-  if (version >= 3) {
-    e.dropped_full = in.varint();
-    e.dropped_keep = in.varint();
-  }
+  for (uint64_t* n : {&e.dropped_expired, &e.dropped_full, &e.dropped_keep}) *n = in.varint();
   if (version >= 4) e.late = decode_late_ranges(in);
   if (!known || !in.ok() || !in.at_end()) return std::nullopt;
   return e;

@@ -2,9 +2,8 @@
 //
 // Format, integers varint unless noted:
 //   u8 version 4, settled, events before settled, events before the beginning of this target, dropped, of which
-//   damaged, dead-lettered, duplicate, maybe duplicate, number of drops, each: first, last - first, events; then, not
-//   in version 1: of the dropped, expired; then, not in version 2: of the dropped, by `full` and by `keep`; then, not
-//   in version 3: the late ranges (late_delivery.cc)
+//   damaged, dead-lettered, duplicate, maybe duplicate, number of drops, each: first, last - first, events; then of the
+//   dropped: expired, by `full` and by `keep`; then, not in version 3: the late ranges (late_delivery.cc)
 #pragma once
 
 #include <cstdint>

@@ -194,7 +194,7 @@ TEST_F(LogSourceTest, expired_events_count_as_dropped_when_they_are_passed) {
   }
 }
 
-TEST_F(LogSourceTest, reads_the_cursors_of_earlier_versions) {
+TEST_F(LogSourceTest, reads_a_cursor_of_version_3) {
   append(4);
   advance_all([&] {
     std::vector<port::Batch> batches;
@@ -206,17 +206,15 @@ TEST_F(LogSourceTest, reads_the_cursors_of_earlier_versions) {
   const std::string at = store_prefix("r") + "t/fra/cursor";
   const std::string entry = store.get(at).value().value();
   ASSERT_EQ(entry[0], 4);
-  for (const auto& [version, shorter] : {std::pair(1, 4), std::pair(2, 3), std::pair(3, 1)}) {
-    std::string earlier = entry.substr(0, entry.size() - static_cast<size_t>(shorter));
-    earlier[0] = static_cast<char>(version);
-    stop();
-    port::WriteBatch old;
-    old.put(at, earlier);
-    ASSERT_TRUE(store.write(old, true));
-    start();
-    EXPECT_EQ(source().counters().delivered, 4u) << version;
-    balanced();
-  }
+  std::string earlier = entry.substr(0, entry.size() - 1);  // version 3 has no late ranges
+  earlier[0] = 3;
+  stop();
+  port::WriteBatch old;
+  old.put(at, earlier);
+  ASSERT_TRUE(store.write(old, true));
+  start();
+  EXPECT_EQ(source().counters().delivered, 4u);
+  balanced();
 }
 
 TEST_F(LogSourceTest, a_damaged_record_is_a_gap_and_counts_as_dropped_when_it_is_passed) {

@@ -119,9 +119,8 @@ Result<DurableEnd> decode_durable_end(ByteView bytes) {
   auto version = r.fixed<uint8_t>();
   if (r.ok() && version > kEndVersion) return stored::refuse_newer("spool_end", errors::newer_version, "durable end");
   DurableEnd e;
-  for (uint64_t* word : {&e.epoch, &e.segment, &e.offset, &e.end, &e.next, &e.events})
-    *word = version == 1 ? r.fixed<uint64_t>() : r.varint();
-  if (!r.ok() || !r.at_end() || version == 0 || e.end < kFirstSequence || e.next < e.end || e.segment > e.end)
+  for (uint64_t* word : {&e.epoch, &e.segment, &e.offset, &e.end, &e.next, &e.events}) *word = r.varint();
+  if (!r.ok() || !r.at_end() || version != kEndVersion || e.end < kFirstSequence || e.next < e.end || e.segment > e.end)
     return fail(errors::damaged, "durable end");
   return e;
 }

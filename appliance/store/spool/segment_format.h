@@ -37,7 +37,6 @@
 //
 // Store entries, prefix s/<log name>/:
 //   end            DurableEnd, in the batch of every group: u8 version, 2; varints in the order of its members.
-//                  Version 1 had them as u64
 //   r/<first>      two u64 keys, one in the value: [first, last) was released although older records are kept
 //   reserved       reserved_sequences.h
 //   floor          u64 key: everything below was released

@@ -56,10 +56,12 @@ struct SegmentVersionTest : testing::Test {
     store = std::make_unique<test::MemoryStore>();
     files->make_directories(dir).value();
     files->append(dir + "/" + segment_name(1), segment);
-    std::string end(1, '\x01');
-    for (uint64_t word : {load_fixed<uint64_t>(old.data() + 16), uint64_t{1}, uint64_t{old.size()},
-                          uint64_t{kMessages + 1}, uint64_t{kMessages + 1}, uint64_t{kMessages}})
-      put_fixed(end, word);
+    const std::string end = encode(DurableEnd{.epoch = load_fixed<uint64_t>(old.data() + 16),
+                                              .segment = 1,
+                                              .offset = old.size(),
+                                              .end = kMessages + 1,
+                                              .next = kMessages + 1,
+                                              .events = kMessages});
     port::WriteBatch batch;
     batch.put("s/r/end", end);
     store->write(batch, true).value();
