@@ -2,8 +2,8 @@
 // starts the newest version that has tries left. A version without a counter is good; +0 excludes it while another
 // version can start.
 //
-//   posthouse_0.2.0+3.efi     new, three tries left           posthouse_0.2.0+2-1.efi   started once
-//   posthouse_0.2.0.efi       passed the health gate          posthouse_0.2.0+0-3.efi   excluded
+//   posthouse_0.5.0+3.efi     new, three tries left           posthouse_0.5.0+2-1.efi   started once
+//   posthouse_0.5.0.efi       passed the health gate          posthouse_0.5.0+0-3.efi   excluded
 //
 // Names work with each firmware, also with one that offers no variables to the system. A Raspberry Pi cannot rename
 // files, and keeps the present count beside them (try_counter.h).

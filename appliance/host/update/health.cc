@@ -115,7 +115,7 @@ bool listens(const std::string& sockets, uint16_t port) {
 }
 
 Check network_check(const Machine& machine, const std::string& previous) {
-  // A good version runs no check, so the journal is read only at the first call.
+  // A good version runs no check, so the record is read only at the first call.
   return {"network", [machine, previous, before = std::optional<LinkStates>()]() mutable {
             if (!before) before = previous.empty() ? LinkStates{} : previous_interfaces(machine, previous);
             return check_interfaces(*before, present_interfaces());

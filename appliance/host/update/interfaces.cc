@@ -11,12 +11,9 @@
 #include <boost/json.hpp>
 #include <memory>
 #include <set>
-#include <sstream>
 
 #include "base/log.h"
-#include "host/helper/command.h"
 #include "host/helper/durable_file.h"
-#include "host/inventory/configured_system.h"
 #include "host/update/versions.h"
 
 namespace ph::update {
@@ -54,15 +51,6 @@ void store_interfaces(const Machine& machine, const std::string& version, const 
     log_warn("interfaces_not_saved", {{"error", saved.error().to_string()}});
 }
 
-/// Returns the cards with static addresses, about which networkd logs nothing after their start.
-LinkStates static_interfaces() {
-  LinkStates out;
-  const settings::System system = host::configured_system();
-  for (const settings::Interface& own : system.interfaces)
-    if (!own.addresses.empty()) out[own.id()] = LinkState::present;
-  return out;
-}
-
 }  // namespace
 
 LinkStates present_interfaces() {
@@ -92,57 +80,19 @@ LinkStates previous_interfaces(const Machine& machine, const std::string& previo
   const auto record =
       boost::json::parse(host::read_file(machine.state + kInterfacesFile, kInterfacesFileMax).value_or(""), failed);
   const boost::json::value* interfaces = record.find_pointer("/interfaces", failed);
+  // The update has most likely arrived over some interface.
+  if (string_below(record, "/version") != previous || !interfaces || !interfaces->is_object())
+    return {{kSomeInterface, LinkState::address}};
   LinkStates out;
-  if (string_below(record, "/version") == previous && interfaces && interfaces->is_object()) {
-    for (const auto& entry : interfaces->get_object())
-      for (size_t state = 0; state < kLinkStateNames.size(); ++state)
-        if (string_below(entry.value(), "") == kLinkStateNames[state]) out[entry.key()] = static_cast<LinkState>(state);
-    return out;
-  }
-  std::string boot_id = host::read_file("/proc/sys/kernel/random/boot_id", kInterfacesFileMax).value_or("");
-  std::erase_if(boot_id, [](char c) { return c == '-' || c == '\n'; });
-  // More lines could exceed kCommandOutputMax.
-  const auto lines = host::run_checked({"journalctl", "--quiet", "--identifier=systemd-networkd", "--lines=1500",
-                                        "--output=json", "--output-fields=MESSAGE"});
-  out = interfaces_in_journal(lines.value_or(""), boot_id, static_interfaces());
-  store_interfaces(machine, previous, out);  // after a power cut, the last boot in the journal would be this one
+  for (const auto& entry : interfaces->get_object())
+    for (size_t state = 0; state < kLinkStateNames.size(); ++state)
+      if (string_below(entry.value(), "") == kLinkStateNames[state]) out[entry.key()] = static_cast<LinkState>(state);
   return out;
 }
 
 void forget_interfaces(const Machine& machine) {
   if (auto removed = host::remove_file(machine.state + kInterfacesFile); !removed)
     log_warn("interfaces_not_saved", {{"error", removed.error().to_string()}});
-}
-
-LinkStates interfaces_in_journal(const std::string& lines, std::string_view boot_id, const LinkStates& configured) {
-  LinkStates out;
-  std::istringstream in(lines);
-  for (std::string line, boot; std::getline(in, line);) {
-    boost::system::error_code failed;
-    const boost::json::value entry = boost::json::parse(line, failed);
-    const std::string id = string_below(entry, "/_BOOT_ID"), message = string_below(entry, "/MESSAGE");
-    if (failed || id == boot_id) continue;
-    if (std::exchange(boot, id) != id) out.clear();
-    const size_t colon = message.find(": ");
-    if (colon == message.npos) continue;
-    const std::string name = message.substr(0, colon), event = message.substr(colon + 2);
-    if (event == "Lost carrier") out[name] = LinkState::present;
-    if (event == "Gained carrier") out[name] = LinkState::carrier;
-    if (event.starts_with("DHCPv4 address")) out[name] = LinkState::ipv4;
-    // A shutdown ends the leases, so this line remains if the journal has lost all earlier ones.
-    if (event.starts_with("DHCP") && event.ends_with("lease lost")) out.emplace(name, LinkState::carrier);
-  }
-  const bool complete = out.erase("lo") > 0;
-  std::erase_if(out, [](const auto& one) { return one.second == LinkState::present; });
-  for (auto& [name, state] : out)
-    if (configured.contains(name)) state = std::max(state, LinkState::address);
-  if (complete) return out;
-  // The update has arrived over some interface. A card that is configured by its MAC address may be a known one.
-  const bool unknown = out.empty();
-  for (const auto& one : configured)
-    if (unknown || !one.first.contains(':')) out.insert(one);
-  if (out.empty()) out[kSomeInterface] = LinkState::address;
-  return out;
 }
 
 Result<> check_interfaces(const LinkStates& before, const LinkStates& now) {

@@ -9,7 +9,7 @@ namespace ph::update {
 /// Longest version: the label "posthouse_<version>_verity" of a partition has at most 36 characters.
 inline constexpr size_t kVersionMax = 19;
 
-/// Returns whether `text` is numbers with dots, and optionally "~" and letters or digits: "0.2.0", "1.0.0~rc1".
+/// Returns whether `text` is numbers with dots, and optionally "~" and letters or digits: "0.5.0", "1.0.0~rc1".
 bool is_version(std::string_view text);
 
 /// Compares two versions in the order that systemd-boot uses to choose the newest one: numbers by value, and
