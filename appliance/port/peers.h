@@ -18,7 +18,7 @@ namespace ph::port {
 namespace peer_errors {
 inline constexpr ErrorCode unreachable{"peer.unreachable"};  // not connected, or disconnected before the answer
 inline constexpr ErrorCode timeout{"peer.timeout"};
-inline constexpr ErrorCode no_service{"peer.no_service"};  // the node has an older version, or does not serve it yet
+inline constexpr ErrorCode no_service{"peer.no_service"};  // the node does not serve it, or not yet
 inline constexpr ErrorCode limit{"peer.limit"};            // too many bytes or calls
 }  // namespace peer_errors
 

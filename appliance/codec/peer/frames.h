@@ -31,11 +31,8 @@ inline constexpr uint16_t kProtocolVersion = 1;
 inline constexpr size_t kFrameBodyMax = 64 * 1024 - frame_head::kSize;
 inline constexpr size_t kFrameTextMax = 512;  // longer texts are cut when written, and refused when read
 inline constexpr uint8_t kRoleCore = 0;
-inline constexpr uint64_t kFeatureShards = 1;       // node_packets.h
-inline constexpr uint64_t kFeatureMemoryQueue = 2;  // MemoryRecords and MemoryAck there
-inline constexpr uint64_t kFeatureGapReports = 32;  // GapReport there
-inline constexpr uint64_t kFeaturePreload = 64;     // PayloadPiece to Abridged there
-inline constexpr uint64_t kFeatureBacklogs = 128;   // the node obeys SessionValue::backlog (packets.h)
+/// The feature bits of release 0.4.0. Each HELLO has all, or that release would take this node for an earlier one.
+inline constexpr uint64_t kFeatures = 1 | 2 | 32 | 64 | 128;
 
 inline constexpr ErrorCode kBadFrame{"peer.bad_frame"};
 

@@ -9,7 +9,7 @@ namespace {
 
 std::vector<ControlFrame> control_frames(const std::string& optional_host = {}) {
   const WallTime clock = from_unix_ms(1'790'000'000'000);
-  return {Hello{1, 3, 5, 2, 1, "plant", "a", "b", "0.1.0", NodeId{{9, 8}}, 77, 300, 5370, clock}, Refuse{true, "busy"},
+  return {Hello{1, 3, 5, 2, 1, "plant", "a", "b", "0.4.0", NodeId{{9, 8}}, 77, 300, 5370, clock}, Refuse{true, "busy"},
           Heartbeat{9s, 8s, 7ms, 6us, clock}, Probe{"c"}, Probed{true, "c", optional_host}};
 }
 

@@ -1,4 +1,4 @@
-// Packets between two nodes that both have kFeatureShards (frames.h). Each packet ends with two fixed u32: the numbers
+// Packets between two nodes. Each packet ends with two fixed u32: the numbers
 // that its sender and its receiver have given to a link between two shards. The bytes before them are a packet of that
 // link (packets.h) or, if both numbers are 0, a NodePacket.
 #pragma once
@@ -41,7 +41,7 @@ struct CallAnswer {
   PH_FIELDS(id, served, body)
 };
 
-/// Messages for memory sessions, on the message channel. Needs kFeatureMemoryQueue.
+/// Messages for memory sessions, on the message channel.
 struct MemoryRecords {
   std::string bytes;  // one or more of: varint position, varint size, Publish
   PH_FIELDS(bytes)
@@ -53,7 +53,7 @@ struct MemoryAck {
   PH_FIELDS(position)
 };
 
-// --- with kFeaturePreload (service/cluster/docs/preload.md). An id is valid for one direction of one connection.
+// --- preloads (service/cluster/docs/preload.md). An id is valid for one direction of one connection.
 
 /// The next bytes of a payload, on the message channel. Each is answered with PayloadAck.
 struct PayloadPiece {
@@ -92,7 +92,7 @@ struct Abridged {
   PH_FIELDS(parts)
 };
 
-// --- with kFeatureGapReports (service/cluster/docs/gaps.md)
+// --- gaps (service/cluster/docs/gaps.md)
 
 struct MissedTopic {
   std::string topic;

@@ -61,7 +61,7 @@ struct SubscriptionRow : SubscriptionValue {
 /// Requests the changes of the receiver's table after a version; 0: a complete copy.
 struct Sync {
   uint64_t version = 0;
-  bool requests_lease = false;  // as LeaseRequest; releases before 0.3.0 ignore it
+  bool requests_lease = false;  // as LeaseRequest
   PH_FIELDS(version, kMayEnd, requests_lease)
 };
 
@@ -146,7 +146,7 @@ struct RetainedAnswer {
   PH_FIELDS(clock, horizon, digests, versions)
 };
 
-/// The sender's shard is empty, and is about to end. Needs kFeatureShards. Is repeated until Released arrives.
+/// The sender's shard is empty, and is about to end. Is repeated until Released arrives.
 struct Drained {
   uint64_t id = 0;
   uint64_t version = 0;  // of the sender's table

@@ -43,9 +43,7 @@ void GapSender::on_absent(Instant now) {
   waits_since_.reset();
 }
 
-void GapSender::on_connected(bool understands, Instant now) {
-  understands_ = understands;
-  if (!understands) sent_.clear();
+void GapSender::on_connected(Instant now) {
   resend_ = !sent_.empty();
   standing_ = peer::Standing::unsure;
   echo_ = received_ = 0;
@@ -70,10 +68,6 @@ bool GapSender::may_report(const State& state, Instant now) {
 }
 
 std::optional<peer::GapReport> GapSender::poll(const State& state, Instant now) {
-  if (!understands_) {
-    if (any_pending()) pending_ = {};
-    return std::nullopt;
-  }
   if (state.sync != PeerSync::none) reported_without_routes_ = false;
   peer::GapReport out;
   if ((resend_ || (sent_.empty() && any_pending())) && may_report(state, now)) {
@@ -101,16 +95,13 @@ void GapWatch::suspect(Instant from, Instant now) {
   gap_ = Gap{gap_ ? std::min(gap_->from, from) : from, now};
 }
 
-void GapWatch::on_connected(bool restarted, bool reports, Instant now) {
+void GapWatch::on_connected(bool restarted, Instant now) {
   update(restarted ? Link::down : Link::closed, now);
-  // The same process reports its own gaps. One of an old release has dropped messages if it took this node for down.
-  const bool unreported = restarted ? phase_ == Phase::lost : !reports_ && (was_down_ || now - heard_at_ > kFresh);
-  if (unreported) suspect(Instant::min(), now);
+  if (restarted && phase_ == Phase::lost) suspect(Instant::min(), now);  // the same process reports its own gaps
   if (restarted) previous_lost_at_ = lost_at_;
   phase_ = Phase::connected;
   standing_ = peer::Standing::unsure;
-  reports_ = reports;
-  was_silent_ = was_down_ = timed_out_ = false;
+  timed_out_ = false;
   connected_at_ = heard_at_ = now;
 }
 
@@ -119,21 +110,8 @@ void GapWatch::on(peer::Standing standing, Instant now) {
   heard_at_ = now;
 }
 
-/// A peer without reports counts as complete while it is up. While it is silent, it only misses new subscriptions.
-void GapWatch::follow_old_release(Link link, Instant now) {
-  was_silent_ |= link == Link::silent;
-  if (link != Link::up) return;
-  // If this node was frozen, the peer seems up until the end of the connection is read, but has taken this node for
-  // down.
-  was_down_ |= !was_silent_ && now - heard_at_ > kExitTime;
-  if (std::exchange(was_silent_, false)) suspect(heard_at_ - kFresh, now);
-  on(peer::Standing::complete, now);
-}
-
 void GapWatch::update(Link link, Instant now) {
-  if (phase_ == Phase::connected && !reports_) follow_old_release(link, now);
   if (link == Link::up || link == Link::silent) return;
-  was_down_ |= link == Link::down;
   if (phase_ == Phase::connected) {
     phase_ = standing_ == peer::Standing::ended ? Phase::absent : Phase::lost;
     lost_at_ = now;

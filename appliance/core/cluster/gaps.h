@@ -60,13 +60,12 @@ class GapSender {
 
   /// Call regularly while the peer is not connected.
   void on_absent(Instant now);
-  /// `understands`: its release has reports. Otherwise the notes are forgotten.
-  void on_connected(bool understands, Instant now);
+  void on_connected(Instant now);
   void on(const peer::GapReport& report);
   /// Returns the report that is due, if any. The peer must be connected.
   std::optional<peer::GapReport> poll(const State& state, Instant now);
   /// Returns true if the peer needs no further report before this process ends.
-  bool finished() const { return !understands_ || (standing_ == peer::Standing::ended && echo_ >= awaited_); }
+  bool finished() const { return standing_ == peer::Standing::ended && echo_ >= awaited_; }
 
  private:
   struct Topics {
@@ -89,8 +88,7 @@ class GapSender {
   std::array<Topics, 2> pending_;
   std::vector<Topics> sent_;  // until the peer has echoed `awaited_`
   bool resend_ = false;       // they were sent on an earlier connection
-  bool understands_ = false;
-  bool answers_ = false;  // the peer waits for an echo
+  bool answers_ = false;      // the peer waits for an echo
   bool reported_without_routes_ = false;
   peer::Standing standing_ = peer::Standing::unsure;
   uint64_t number_ = 0;
@@ -113,8 +111,8 @@ class GapWatch {
 
   enum class Link : uint8_t { up, silent, closed, down, removed };
 
-  /// `restarted`: it is another process. `reports`: its release sends reports.
-  void on_connected(bool restarted, bool reports, Instant now);
+  /// `restarted`: it is another process.
+  void on_connected(bool restarted, Instant now);
   void on(peer::Standing standing, Instant now);
   /// Call regularly, and soon after each change.
   void update(Link link, Instant now);
@@ -137,13 +135,9 @@ class GapWatch {
   };
 
   void suspect(Instant from, Instant now);
-  void follow_old_release(Link link, Instant now);
 
   Phase phase_ = Phase::absent;
   peer::Standing standing_ = peer::Standing::unsure;
-  bool reports_ = true;
-  bool was_silent_ = false;  // since the peer was last up
-  bool was_down_ = false;
   bool timed_out_ = false;  // the present absence has caused a gap
   Instant connected_at_{};
   Instant heard_at_{};

@@ -12,7 +12,7 @@ using Link = GapWatch::Link;
 
 class GapSenderTest : public testing::Test {
  protected:
-  GapSenderTest() { sender.on_connected(true, now); }
+  GapSenderTest() { sender.on_connected(now); }
   peer::GapReport report(Duration later = GapSender::kReportInterval) {
     return sender.poll(state, now += later).value();
   }
@@ -34,7 +34,7 @@ TEST_F(GapSenderTest, repeats_topics_on_each_connection_until_their_echo) {
   sender.unrouted({"b", now}, 7);
   ASSERT_EQ(report().missed.size(), 2U);
   EXPECT_TRUE(report().missed.empty());
-  sender.on_connected(true, now);
+  sender.on_connected(now);
   const peer::GapReport again = report();
   ASSERT_EQ(again.missed.size(), 2U);
   EXPECT_EQ(again.missed[0].topics.at(0).topic, "a");
@@ -42,7 +42,7 @@ TEST_F(GapSenderTest, repeats_topics_on_each_connection_until_their_echo) {
   EXPECT_EQ(again.missed[1].uncounted, 1U);
   EXPECT_EQ(again.missed[1].known_ms, 7U);
   sender.on({.echo = again.number});
-  sender.on_connected(true, now);
+  sender.on_connected(now);
   EXPECT_TRUE(report().missed.empty());
 }
 
@@ -70,7 +70,7 @@ TEST_F(GapSenderTest, retained_message_counts_as_missed_until_the_peer_returns) 
   sender.dropped({"state", now, true});
   sender.unrouted({"event", now}, 7);
   sender.on_absent(now += 1min);
-  sender.on_connected(true, now);
+  sender.on_connected(now);
   const peer::GapReport both = report(0s);
   EXPECT_EQ(both.missed.at(0).age_ms, 0U);
   EXPECT_EQ(both.missed.at(1).age_ms, 60'000U);
@@ -87,9 +87,9 @@ TEST_F(GapSenderTest, stop_waits_for_the_echo) {
 
 class GapWatchTest : public testing::Test {
  protected:
-  void connect(bool reports, Standing standing = Standing::complete) {
-    watch.on_connected(true, reports, now);
-    if (reports) watch.on(standing, now);
+  void connect(Standing standing = Standing::complete) {
+    watch.on_connected(true, now);
+    watch.on(standing, now);
     watch.update(Link::up, now);
   }
   /// Returns true if there is a gap afterwards.
@@ -97,8 +97,8 @@ class GapWatchTest : public testing::Test {
     watch.update(link, now += time);
     return watch.take(PeerSync::retained, now).has_value();
   }
-  bool returns(Duration time, bool restarted, bool reports = true) {
-    watch.on_connected(restarted, reports, now += time);
+  bool returns(Duration time, bool restarted) {
+    watch.on_connected(restarted, now += time);
     return after(0s, Link::up);
   }
 
@@ -107,14 +107,14 @@ class GapWatchTest : public testing::Test {
 };
 
 TEST_F(GapWatchTest, orderly_stop_is_no_gap) {
-  connect(true, Standing::ended);
+  connect(Standing::ended);
   EXPECT_FALSE(after(5s, Link::closed));
   EXPECT_FALSE(after(1h, Link::down));
   EXPECT_FALSE(returns(1s, true));
 }
 
 TEST_F(GapWatchTest, crash_right_after_a_complete_report_is_no_gap) {
-  connect(true);
+  connect();
   EXPECT_FALSE(after(200ms, Link::closed));
   EXPECT_FALSE(after(400ms, Link::down));
   EXPECT_FALSE(after(1h, Link::down));
@@ -122,13 +122,13 @@ TEST_F(GapWatchTest, crash_right_after_a_complete_report_is_no_gap) {
 }
 
 TEST_F(GapWatchTest, crash_after_another_report_is_a_gap_at_once) {
-  connect(true, Standing::unsure);
+  connect(Standing::unsure);
   EXPECT_TRUE(after(200ms, Link::down));
   EXPECT_FALSE(returns(1s, true));
 }
 
 TEST_F(GapWatchTest, partition_is_a_gap_only_if_another_process_returns) {
-  connect(true);
+  connect();
   for (const bool restarted : {false, true}) {
     EXPECT_FALSE(after(4s, Link::closed));
     EXPECT_FALSE(after(1s, Link::down));
@@ -137,44 +137,20 @@ TEST_F(GapWatchTest, partition_is_a_gap_only_if_another_process_returns) {
 }
 
 TEST_F(GapWatchTest, long_silence_is_one_gap) {
-  connect(true);
+  connect();
   EXPECT_FALSE(after(4s, Link::down));
   EXPECT_TRUE(after(GapWatch::kAbsenceMax, Link::down));
   EXPECT_FALSE(after(1h, Link::down));
   EXPECT_FALSE(after(1s, Link::removed));
 }
 
-TEST_F(GapWatchTest, old_release_has_a_gap_after_a_partition_but_not_after_a_restart) {
-  connect(false);
-  EXPECT_FALSE(after(100ms, Link::down));
-  EXPECT_FALSE(returns(10s, true, false));
-  EXPECT_FALSE(after(4s, Link::closed));
-  watch.on_connected(false, false, now += 4s);
-  EXPECT_FALSE(watch.take(PeerSync::routes, now)) << "the retained messages come first";
-  EXPECT_EQ(watch.take(PeerSync::retained, now), Instant::min());
-}
-
 TEST_F(GapWatchTest, has_not_judged_a_process_that_it_has_never_seen) {
-  connect(true, Standing::ended);
+  connect(Standing::ended);
   const Instant seen = now;
   EXPECT_FALSE(after(100ms, Link::down));
   EXPECT_FALSE(returns(60s, true));
   EXPECT_TRUE(watch.has_judged(seen));
   EXPECT_FALSE(watch.has_judged(seen + 30s));
-}
-
-TEST_F(GapWatchTest, old_release_has_a_gap_after_this_node_was_frozen) {
-  connect(false);
-  EXPECT_FALSE(after(6s, Link::up));
-  EXPECT_TRUE(returns(10ms, false, false));
-}
-
-TEST_F(GapWatchTest, old_release_misses_only_new_subscriptions_while_it_is_silent) {
-  connect(false);
-  const Instant heard = now;
-  EXPECT_FALSE(after(100ms, Link::silent));
-  watch.update(Link::up, now += 1s);
-  EXPECT_EQ(watch.take(PeerSync::retained, now), heard - GapWatch::kFresh);
 }
 
 }  // namespace

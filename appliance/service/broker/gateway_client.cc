@@ -22,7 +22,7 @@ constexpr size_t kOfferedTopicsMax = 1024;          // further ones may arrive t
 constexpr Duration kFailoverPoll = 20ms;
 
 // A subscription identifier has 28 bits: a random number, and a hash of the gateway's node id. The session stores it,
-// and takes it to other members. Release 0.3.0 has chosen all bits at random, so the option No Local, which has no
+// and takes it to other members. In sessions of release 0.3.0 all bits are random, so the option No Local, which has no
 // effect on a client that never publishes, shows that an identifier has the hash.
 constexpr uint32_t kMachineHashes = 1U << 12;
 constexpr uint32_t kRandomEpochs = (1U << 16) - 1;

@@ -158,10 +158,9 @@ struct UnlockSession {
 /// session has ended or cannot move now.
 struct ExportSession {
   std::string key;
-  bool ends = false;            // the session ends instead of moving
-  bool superseded = false;      // the client has had a later CONNACK, so its will is discarded
-  bool leaves_backlog = false;  // a long queue stays in the store, except for the entries that keep their packet ids
-  bool knows_sent = false;      // no crash can have hidden from the session which messages its client has got
+  bool ends = false;        // the session ends instead of moving
+  bool superseded = false;  // the client has had a later CONNACK, so its will is discarded
+  bool knows_sent = false;  // no crash can have hidden from the session which messages its client has got
 };
 
 /// The worker has forgotten the session. The hub ends its records in the batch that queues it for its next node.

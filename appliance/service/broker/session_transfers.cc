@@ -13,7 +13,7 @@ constexpr size_t kUnsentBytesMax = size_t{16} << 20;  // of QoS 1 messages insid
 constexpr size_t kFrontMessages = 2048;
 constexpr size_t kFrontBytes = size_t{8} << 20;
 constexpr size_t kFrontPageMessages = 256;
-constexpr size_t kShortQueueBytes = size_t{16} << 10;  // a longer queue stays behind as a backlog, if possible
+constexpr size_t kShortQueueBytes = size_t{16} << 10;  // a longer queue stays behind as a backlog
 
 /// Returns how many entries of a queue have to keep their packet ids. After a crash, the client can have QoS 2 messages
 /// that the stored session counts as unsent. At most one window of completed ones is still stored before them.
@@ -100,12 +100,11 @@ void SessionTransfers::export_now(Client& client, const ExportSession& m) {
   if (client.backlog().returning()) return unlock(key);
   const uint64_t damaged = durable.damaged();
   const session::SessionRecord record = session.record();
-  const bool only_sent = m.leaves_backlog && m.knows_sent;
-  session::KeptPage queue = load_front(client.uid, record.maybe_sent, only_sent);
+  session::KeptPage queue = load_front(client.uid, record.maybe_sent, m.knows_sent);
   if (durable.damaged() != damaged) return unlock(key);  // the disk may have the missing entries at the next attempt
-  const size_t window = only_sent ? 0 : context_.sessions.limits.inflight_max;
+  const size_t window = m.knows_sent ? 0 : context_.sessions.limits.inflight_max;
   const size_t with_ids = entries_with_ids(queue.entries, record.maybe_sent, window);
-  if (m.leaves_backlog) leave_backlog(queue, with_ids);
+  leave_backlog(queue, with_ids);
 
   const session::Clock clock = durable.clock();
   SessionExported out{client.uid, std::make_unique<peer::MovedSession>(), session.resident_entries()};

@@ -22,10 +22,6 @@ Result<> Backlogs::load() {
   });
 }
 
-bool Backlogs::available() const {
-  return context_.links.all_have(peer::kFeatureBacklogs);
-}
-
 Backlog& Backlogs::add(const MovedQueue& queue, uint32_t node) {
   const auto [it, added] = by_uid_.try_emplace(queue.uid, Backlog{queue, node});
   PH_ASSERT(added, "a session leaves its node once");

@@ -27,8 +27,6 @@ class Backlogs {
 
   /// Errors: of the store.
   Result<> load();
-  /// Returns whether a session that leaves now may leave a backlog.
-  bool available() const;
 
   Backlog& add(const MovedQueue& queue, uint32_t node);
   void save(const Backlog& backlog);

@@ -3,7 +3,6 @@
 #include <algorithm>
 
 #include "service/cluster/clean_starts.h"
-#include "service/cluster/record_conversion.h"
 
 namespace ph::cluster {
 namespace {
@@ -252,8 +251,7 @@ bool Forwarder::send(MemoryQueue& queue, peer::Publish record, const Fanout& fan
   if (copies == 0 && record.retained_version == 0) return true;
   if (!queue.admit(message, copies)) return false;
   record.event = fanout.common.event;
-  const session::Clock clock = context_.durable.clock();
-  record.message = queue.is_older() ? message_for_older_peer(message, clock) : session::encode(message, clock);
+  record.message = session::encode(message, context_.durable.clock());
   queue.push(record, message, copies, context_.options.policy.waits_for_peers ? fanout.ack : nullptr);
   return true;
 }

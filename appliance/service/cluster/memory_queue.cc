@@ -26,9 +26,8 @@ void MemoryQueue::follow_host() {
   if (std::exchange(connection_, host_->connection) == host_->connection) return;
   const PeerIdentity before = std::exchange(identity_, host_->identity);
   const bool restarted = before.id != identity_.id || before.incarnation != identity_.incarnation;
-  const bool reports = (identity_.features & peer::kFeatureGapReports) != 0;
-  gaps_.on_connected(reports, shared_.loop.now());
-  watch_.on_connected(restarted, reports, shared_.loop.now());
+  gaps_.on_connected(shared_.loop.now());
+  watch_.on_connected(restarted, shared_.loop.now());
   if (!restarted) return;
   received_ = 0;
   drop(true);  // the memory sessions have ended, and the new process compares its retained messages

@@ -49,10 +49,8 @@ class MemoryQueue {
 
   MemoryQueue(Shared& shared, std::string node) : shared_(shared), node_(std::move(node)) { follow_host(); }
 
-  /// Returns false if the node has never connected, or has a version without this queue.
-  bool usable() const { return (identity_.features & peer::kFeatureMemoryQueue) != 0; }
-  /// Returns whether the node ran release 0.3.0 or an earlier one when it last connected.
-  bool is_older() const { return (identity_.features & peer::kFeatureBacklogs) == 0; }
+  /// Returns false if the node has never connected.
+  bool usable() const { return !identity_.id.is_zero(); }
   bool up() const { return host_ != nullptr && host_->up(); }
   bool is_member() const { return host_ != nullptr; }
   bool empty() const { return entries_.empty(); }

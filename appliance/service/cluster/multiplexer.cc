@@ -25,8 +25,7 @@ Multiplexer::Multiplexer(Options options, port::Loop& loop, port::Network& netwo
       preloads_(loop, [this](uint32_t node, Channel channel, const peer::NodePacket& packet) {
         send(hosts_[node], channel, pack(packet), 0, 0);
       }) {
-  hosts_.push_back(
-      {options_.node_name, 0, PeerState::up, true, {.features = peer::kFeatureShards | peer::kFeatureBacklogs}});
+  hosts_.push_back({options_.node_name, 0, PeerState::up, true});
   for (const PeerOptions& member : options_.peers)
     hosts_.push_back({member.name, static_cast<uint32_t>(hosts_.size())});
   calls_.set_members(options_.peers);
@@ -114,10 +113,8 @@ void Multiplexer::send(const Host& to, Channel channel, std::string packet, uint
     put_fixed(abridged->parts.back().bytes, std::exchange(remote_number, 0));
     packet = pack(peer::NodePacket(std::move(*abridged)));
   }
-  if (to.multiplexes()) {
-    put_fixed(packet, number);
-    put_fixed(packet, remote_number);
-  }
+  put_fixed(packet, number);
+  put_fixed(packet, remote_number);
   if (to.node != 0) return transport_->send(to.node, channel, std::move(packet));
   loop_.post([this, channel, posted = std::move(packet)] { on_packet(0, channel, posted); });
 }
@@ -125,9 +122,7 @@ void Multiplexer::send(const Host& to, Channel channel, std::string packet, uint
 void Multiplexer::send_call(const std::string& node, const peer::NodePacket& packet) {
   const Host* const to = find_host(node);
   if (!to || !to->connected) return;  // on_disconnected() ends the call
-  if (to->multiplexes()) return send(*to, Channel::metadata, pack(packet), 0, 0);
-  if (const auto* const request = std::get_if<peer::Call>(&packet))
-    event_loop_.post([this, node, id = request->id] { calls_.on(node, peer::CallAnswer{id}); });
+  send(*to, Channel::metadata, pack(packet), 0, 0);
 }
 
 void Multiplexer::reset(const Host& host, std::string reason) {
@@ -146,7 +141,6 @@ void Multiplexer::on_packet(uint32_t node, Channel channel, ByteView packet) {
 
 void Multiplexer::dispatch(const Host& from, Channel channel, ByteView packet, bool expanded) {
   if (!from.connected) return;
-  if (!from.multiplexes()) return shards_.front()->on_packet(from, channel, packet, 0, 0);
   if (packet.size() < peer::kLinkNumbersSize) return reset(from, "invalid packet");
   Reader numbers(packet.substr(packet.size() - peer::kLinkNumbersSize));
   packet.remove_suffix(peer::kLinkNumbersSize);
@@ -187,7 +181,7 @@ void Multiplexer::on_connected(uint32_t node, const PeerIdentity& identity) {
   hosts_[node].connected = true;
   hosts_[node].identity = identity;
   hosts_[node].connection = ++last_connection_;
-  if (identity.features & peer::kFeaturePreload) preloads_.on_connected(node);
+  preloads_.on_connected(node);
   on_state(node, PeerState::up);
 }
 

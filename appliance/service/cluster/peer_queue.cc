@@ -1,7 +1,6 @@
 #include "service/cluster/peer_queue.h"
 
 #include "base/log.h"
-#include "service/cluster/record_conversion.h"
 
 namespace ph::cluster {
 namespace {
@@ -100,10 +99,7 @@ void PeerQueue::pump() {
     }
     if (packet.empty()) packet.reserve(std::min(memory_ - window_bytes_, kPacketBytes));
     put_varint(packet, next.position);
-    if (context_.links.is_older(node_))
-      put_sized(packet, record_for_older_peer(next.bytes, context_.durable.clock()));
-    else
-      put_sized(packet, next.bytes);
+    put_sized(packet, next.bytes);
     next.sent = true;
     window_bytes_ += next.weight();
     window_.push_back(std::move(next));

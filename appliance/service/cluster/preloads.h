@@ -21,7 +21,6 @@ class Preloads {
 
   Preloads(port::Loop& loop, Send send) : loop_(loop), send_(std::move(send)) {}
 
-  /// Call only for peers with kFeaturePreload.
   void on_connected(uint32_t node);
   void on_disconnected(uint32_t node);
   /// Sets the mask of the nodes that get this node's journal.

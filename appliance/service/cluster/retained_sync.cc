@@ -4,7 +4,6 @@
 
 #include "codec/mqtt/text.h"
 #include "service/broker/node_indexes.h"
-#include "service/cluster/record_conversion.h"
 
 namespace ph::cluster {
 namespace {
@@ -215,12 +214,6 @@ void RetainedSync::on(uint32_t node, const peer::RetainedAnswer& answer) {
   if (!round.lacks && messages_ > 0) context_.change_record(node).retained_upto = round.began;
 }
 
-std::string RetainedSync::encode_for(uint32_t node, const session::Message& message) const {
-  const session::Clock clock = context_.durable.clock();
-  if (!context_.links.is_older(node)) return encode(message, clock);
-  return message.payload.empty() ? "" : message_for_older_peer(message, clock);
-}
-
 /// Collects the values of a bucket that are newer than the peer's. Returns false if one packet is not enough for them.
 bool RetainedSync::compare(uint32_t node, const peer::RetainedAnswer& answer, std::vector<peer::RetainedValue>& newer) {
   Round& round = rounds_[node];
@@ -252,7 +245,7 @@ bool RetainedSync::compare(uint32_t node, const peer::RetainedAnswer& answer, st
     if (const auto state = value ? nullptr : context_.workers.indexes().retained.find_state(topic);
         state && state->payload.empty())
       value = state;
-    newer.push_back({topic, entry.version, value ? encode_for(node, *value) : ""});
+    newer.push_back({topic, entry.version, value ? encode(*value, context_.durable.clock()) : ""});
     bytes += topic.size() + newer.back().message.size();
   }
   return true;

@@ -69,7 +69,6 @@ class RetainedSync {
   void replace(std::string topic, std::optional<Entry> entry);
   void begin_round(uint32_t node);
   bool compare(uint32_t node, const peer::RetainedAnswer& answer, std::vector<peer::RetainedValue>& newer);
-  std::string encode_for(uint32_t node, const session::Message& message) const;
   void report_gap(uint32_t node, const session::Message& message);
   void raise_horizon(uint64_t horizon);
   void sweep(Bucket& bucket);

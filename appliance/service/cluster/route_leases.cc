@@ -75,7 +75,7 @@ void RouteLeases::pump() {
   for (uint32_t node = 1; node < context_.peers.size(); ++node) {
     PeerLease& lease = context_.peers[node].lease;
     const bool due = now - lease.requested_at >= kLeaseRenewal || (all_until_ > now && lease.requested_at < all_since_);
-    if (!due || lease.requested || !context_.peers[node].connected) continue;  // an older release never answers Sync
+    if (!due || lease.requested || !context_.peers[node].connected) continue;
     note_request(lease);
     context_.send(node, peer::LeaseRequest{});
   }

@@ -138,13 +138,12 @@ void SessionMoves::advance(const std::string& key) {
   // Messages of this node that follow the session have to reach it before it moves again.
   if (due && !forwarder_.fenced(key) && context_.loop.now() >= operations.export_again) {
     const SessionRow& local = *context_.table.local(key);
-    due->leaves_backlog = sender_.backlogs().available();
     operations.running = *due;
     operations.claimed.reset();
     forwarder_.set_locked(key, true);
     const bool knows_sent = local.uid > first_uid_ && !uncertain_.contains(local.uid);
     return context_.mail.send(local.worker, broker::ExportSession{key, due->claim.clean_start || !local.durable,
-                                                                  due->superseded, due->leaves_backlog, knows_sent});
+                                                                  due->superseded, knows_sent});
   }
   begin_connect(key, operations);
   if (!due && operations.running.index() == 0 && operations.connects.empty()) keys_.erase(it);
@@ -390,14 +389,11 @@ void SessionMoves::on(uint32_t, broker::SessionExported& m) {
   for (const session::KeptEntry& e : m.mqueue) queue.push(moved_entry(row, e, context_.durable.clock()), true);
   const MovedQueue rest{.uid = m.uid, .begin = m.rest_begin, .end = m.rest_end, .row = row};
   // While an older backlog of the session flows to this node, even an empty queue is needed to pass it on in order.
-  row.backlog = move.leaves_backlog && (rest.begin < rest.end || sender_.backlogs().first(row.key, row.owner).row);
+  row.backlog = rest.begin < rest.end || sender_.backlogs().first(row.key, row.owner).row;
   if (row.backlog) {
     sender_.add(rest, move.to);
   } else {
-    if (rest.begin < rest.end)
-      queue.push_moved(rest);
-    else
-      context_.durable.ended(m.uid);
+    context_.durable.ended(m.uid);
     ClientRows& client = *context_.table.find_client(row.key);
     client.last_node = move.to;
     client.last_stamp = row.next_stamp;

@@ -74,7 +74,6 @@ class SessionMoves {
     uint32_t to = kSelf;  // kSelf: the session ends
     peer::Claim claim;
     bool superseded = false;  // by a later session, without a claim
-    bool leaves_backlog = false;
   };
   struct Operations {
     std::variant<std::monostate, Connect, Import, Export> running;

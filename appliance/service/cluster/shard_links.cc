@@ -34,10 +34,6 @@ bool ShardLinks::host_down(uint32_t node) const {
   return !host || host->state == PeerState::down;
 }
 
-bool ShardLinks::all_have(uint64_t feature) const {
-  return std::ranges::all_of(links_, [&](const Link& l) { return !l.open || (l.identity.features & feature) != 0; });
-}
-
 Duration ShardLinks::clock_offset(uint32_t node) const {
   const Link& link = links_[node];
   return link.place.clock_shift + (link.host ? hosts_.clock_offset(*link.host) : Duration{});
@@ -78,16 +74,10 @@ void ShardLinks::update() {
 void ShardLinks::begin(Link& link) {
   const Hosts::Host* const host = enabled() && !link.host ? hosts_.find_host(link.place.host) : nullptr;
   if (!host || !host->connected) return;
-  const Hosts::Host* const namesake = hosts_.find_host(name_);  // an older version takes each node for one shard
-  if (!host->multiplexes() && (link.place.name != host->name || !namesake || namesake->node != 0)) return;
   link.host = host;
   if (link.state == PeerState::unknown) link.since = loop_.now();
-  if (host->multiplexes()) {
-    link.number = hosts_.next_link_number();
-    return ask(link);
-  }
-  link.identity = host->identity;
-  set_open(link, true);
+  link.number = hosts_.next_link_number();
+  ask(link);
 }
 
 void ShardLinks::ask(Link& link) {
@@ -110,7 +100,7 @@ void ShardLinks::on(const Hosts::Host& from, const peer::OpenLink& request) {
   if (link->host != &from || request.number == 0) return;
   if (request.number != link->remote_number) set_open(*link, false);
   link->remote_number = request.number;
-  link->identity = {*id, request.incarnation, from.identity.features};
+  link->identity = {*id, request.incarnation};
   if (request.echo == link->number) set_open(*link, true);
   if (!request.open || !link->open) ask(*link);
 }
@@ -140,8 +130,7 @@ void ShardLinks::set_open(Link& link, bool open) {
 
 void ShardLinks::close(Link& link) {
   const Hosts::Host* const host = std::exchange(link.host, nullptr);
-  if (host && host->multiplexes())
-    hosts_.send(*host, Channel::metadata, pack(peer::NodePacket(peer::CloseLink{link.number})), 0, 0);
+  if (host) hosts_.send(*host, Channel::metadata, pack(peer::NodePacket(peer::CloseLink{link.number})), 0, 0);
   link.number = link.remote_number = 0;
   set_open(link, false);
   update_state(link);

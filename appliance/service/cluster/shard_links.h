@@ -25,8 +25,6 @@ class Hosts {
     uint64_t connection = 0;  // number of the last one; unique over all hosts
 
     bool up() const { return connected && state == PeerState::up; }
-    /// Returns false for a node of an older version, whose only shard has the connections to itself.
-    bool multiplexes() const { return (identity.features & peer::kFeatureShards) != 0; }
   };
 
   virtual ~Hosts() = default;
@@ -56,10 +54,6 @@ class ShardLinks {
   Duration time_in_state(uint32_t node) const { return loop_.now() - links_[node].since; }
   /// Returns whether the node that runs the shard is down, or none does. Works also while the links are disabled.
   bool host_down(uint32_t node) const;
-  /// Returns whether the hosts of all open links have a feature of peer::Hello.
-  bool all_have(uint64_t feature) const;
-  /// Returns whether the host of the shard ran release 0.3.0 or an earlier one when the link last opened.
-  bool is_older(uint32_t node) const { return (links_[node].identity.features & peer::kFeatureBacklogs) == 0; }
   /// Returns the clock of the shard's records minus that of this node. The link must be open.
   Duration clock_offset(uint32_t node) const;
   /// Returns Hosts::clock_lead() for the host of the shard.

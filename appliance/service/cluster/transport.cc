@@ -220,8 +220,7 @@ void SocketTransport::on_open(FrameConnection& from) {
 
 void SocketTransport::send_hello(Remote& to, FrameConnection& on) {
   if (on.channel() == Channel::metadata) to.number = ++last_number_;
-  on.send_frame(peer::Hello{.features = peer::kFeatureShards | peer::kFeatureMemoryQueue | peer::kFeaturePreload |
-                                        peer::kFeatureGapReports | peer::kFeatureBacklogs,
+  on.send_frame(peer::Hello{.features = peer::kFeatures,
                             .channel = static_cast<uint8_t>(on.channel()),
                             .cluster = options_.cluster_name,
                             .name = options_.node_name,
@@ -418,7 +417,7 @@ void SocketTransport::report(Remote& r) {
   while (!stopped_ && r.reported_connected != (r.step == Step::connected)) {
     r.reported_connected = !r.reported_connected;
     if (r.reported_connected)
-      handler_.on_connected(r.node, {r.hello.node, r.hello.incarnation, r.hello.features});
+      handler_.on_connected(r.node, {r.hello.node, r.hello.incarnation});
     else
       handler_.on_disconnected(r.node);
   }

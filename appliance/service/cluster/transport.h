@@ -17,7 +17,6 @@ namespace ph::cluster {
 struct PeerIdentity {
   NodeId id;
   uint64_t incarnation = 0;
-  uint64_t features = 0;
 };
 
 /// The state of the connections to one peer, for operators.

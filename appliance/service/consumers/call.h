@@ -26,12 +26,10 @@ struct Call {
   std::string consumer;  // empty: none
   std::string owner;     // see chunk::Consumers::Use
   std::string caller;
-  std::string position;   // to read after, or to confirm
-  std::string lease;      // id of the run
-  uint32_t lease_ms = 0;  // above 0: the read takes the lease for so long
-  // The client has named no lease, so the read neither needs nor takes one. A member of release 0.3.0 cannot read
-  // without, so the call still has an id and a time, and a release follows it.
-  bool lease_of_read = false;
+  std::string position;                 // to read after, or to confirm
+  std::string lease;                    // id of the run
+  uint32_t lease_ms = 0;                // above 0: the read takes the lease for so long
+  bool lease_of_read = false;           // the client has named no lease, so the read neither needs nor takes one
   uint64_t since_ms = 0, until_ms = 0;  // Unix time; 0: no limit
   bool since_reached = false;
   bool follow = false;

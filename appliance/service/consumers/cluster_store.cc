@@ -34,8 +34,7 @@ Result<Batch> batch_in(const std::string& member, const Result<std::string>& byt
   const auto absent = [&member](std::string_view cause) {
     return fail(errors::absent, fmt::format("the member {} is absent: {}", member, cause));
   };
-  if (!bytes && bytes.error().code == port::peer_errors::no_service)
-    return absent("it is starting, or older than 0.3.0");
+  if (!bytes && bytes.error().code == port::peer_errors::no_service) return absent("it is starting");
   if (!bytes) return absent(bytes.error().code.name());
   auto answer = peer::unpack<MemberAnswer>(*bytes);
   if (!answer) return absent("malformed answer");
@@ -105,8 +104,7 @@ class ClusterRead : public std::enable_shared_from_this<ClusterRead> {
     out.asks_oldest = call_.position.empty() && !member.answered;
     out.since_reached = member.had_events;
     out.batch_bytes /= static_cast<uint32_t>(members_.size());
-    // A member of release 0.3.0 takes a lease for a read that names none, and forgets it at a restart.
-    if (member.answered && !(member.absent && out.lease_of_read)) out.lease_ms = 0;
+    if (member.answered) out.lease_ms = 0;
     // The member has joined since the run took its leases.
     if (out.lease_ms == 0 && out.position.empty() && !call_.position.empty()) out.lease_ms = kReadLeaseMs;
     return out;

@@ -82,7 +82,7 @@ class Reading : public std::enable_shared_from_this<Reading> {
 };
 
 /// Reads the parameters `consumer`, `lease`, `lease_time` and `waited_ms`.
-Result<> read_consumer(const http::Query& query, Random& random, Call& call) {
+Result<> read_consumer(const http::Query& query, Call& call) {
   const std::string* const consumer = query.find("consumer");
   const std::string* const lease = query.find("lease");
   const std::string* const time = query.find("lease_time");
@@ -93,10 +93,10 @@ Result<> read_consumer(const http::Query& query, Random& random, Call& call) {
   if (query.find("since") || query.find("until"))
     return fail(errors::bad_request, "a named consumer reads from its position, so it takes neither since nor until");
   call.consumer = *consumer;
-  call.lease = lease ? *lease : random.node_id().hex();
+  call.lease = lease ? *lease : "";
   call.lease_of_read = lease == nullptr;
   call.lease_ms = lease ? 0 : kReadLeaseMs;
-  if (!settings::is_consumer_name(call.lease))
+  if (lease && !settings::is_consumer_name(*lease))
     return fail(errors::bad_request, "the id of a lease has " + std::string(settings::kConsumerNameRule));
   const auto waited = admin::query_number(query, "waited_ms", 0, 0, UINT32_MAX);
   if (!waited) return fail(errors::bad_request, "waited_ms is a number");
@@ -115,7 +115,7 @@ Result<> begin_read(const Context& context, Streams& streams, const http::Exchan
   Call& call = request.call;
   PH_ASSIGN(call.follow, choice_in(query, "follow", "true", "false"));
   if (call.follow && call.until_ms > 0) return fail(errors::bad_request, "follow and until exclude each other");
-  PH_TRY(read_consumer(query, context.loop.random(), call));
+  PH_TRY(read_consumer(query, call));
   PH_ASSIGN(const bool framed, choice_in(query, "format", "batches", "lines", !call.consumer.empty()));
   const auto bytes = admin::query_number(query, "batch_bytes", kBatchBytesDefault, 4096, kBatchBytesMax);
   const auto batches = admin::query_number(query, "batches", UINT64_MAX, 1, UINT64_MAX);
@@ -127,9 +127,8 @@ Result<> begin_read(const Context& context, Streams& streams, const http::Exchan
   const auto reading =
       std::make_shared<Reading>(context, std::move(source), ReadOptions{framed, call.follow, *batches});
   streams.begin(exchange, std::bind_front(&Reading::next, reading), [&context, request](bool whole) {
-    const bool own = request.call.lease_of_read;
-    if (!request.call.lease.empty() && (own || !whole))
-      request.perform(context, own ? Call::Kind::release : Call::Kind::expire, [](const Result<Batch>&) {});
+    if (!request.call.lease.empty() && !whole)
+      request.perform(context, Call::Kind::expire, [](const Result<Batch>&) {});
   });
   return {};
 }

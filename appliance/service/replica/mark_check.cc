@@ -66,9 +66,7 @@ void MarkCheck::ask(Context& context, const std::string& node, const std::string
   if (std::exchange(question.open, true)) return;
   const auto on_answer = [&question](const Result<std::string>& answer) {
     question.open = false;
-    // An older version has no such service. Its copies are replaced as they were in that version.
-    if (answer || answer.error().code == port::peer_errors::no_service)
-      question.answer = peer::unpack<JournalMark>(answer.value_or("")).value_or(JournalMark{});
+    if (answer) question.answer = peer::unpack<JournalMark>(*answer).value_or(JournalMark{});
   };
   context.peers->call(node, kMarkService, shard, context.peers->peer_timeout(), guarded(alive_, on_answer));
 }

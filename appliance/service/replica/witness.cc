@@ -7,9 +7,8 @@ namespace ph::replica {
 void ask_witness(Context& context, const std::string& core, const ShardRow& row,
                  std::function<void(std::optional<uint64_t>)> got) {
   auto on_answer = [then = std::move(got)](const Result<std::string>& answer) {
-    // An older version has no such service.
-    if (!answer && answer.error().code != port::peer_errors::no_service) return then(std::nullopt);
-    then(peer::unpack<Progress>(answer.value_or("")).value_or(Progress{}).count);
+    if (!answer) return then(std::nullopt);
+    then(peer::unpack<Progress>(*answer).value_or(Progress{}).count);
   };
   context.peers->call(core, kProgressService, peer::pack(Progress{row.name(), row.term}), context.peers->peer_timeout(),
                       std::move(on_answer));
