@@ -1,6 +1,6 @@
 // A fleet converges: three managers with the product's desk and records, over the model of etcd. The gateways are
-// models of the agent, half of them of release 0.2.0. The checks compare the texts that they have with those that were
-// signed.
+// models of the agent, half of them spares that report no holdings. The checks compare the texts that they have with
+// those that were signed.
 #include <gtest/gtest.h>
 
 #include <array>

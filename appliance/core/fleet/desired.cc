@@ -142,7 +142,7 @@ void Reported::take(const Progress& progress, const KeptPlan* plan) {
     phase = progress.phase;
   }
   if (auto sent = peer::unpack<Holdings>(progress.holdings)) {
-    // After an update from release 0.2.0, only the manager has the checksum of an earlier configuration.
+    // If release 0.2.0 has stored the state of the gateway, only the manager has the checksum of its configuration.
     if (sent->configuration == 0) sent->configuration = holdings.configuration;
     sent->version = clean_name(sent->version);
     holdings = std::move(*sent);

@@ -35,8 +35,8 @@ struct CertificateRequest {
   std::string signature;   // of certificate_claim(), with this key
   std::string invitation;  // id; empty: the gateway has no token
   std::string proof;       // HMAC of certificate_claim(), keyed with the token
-  std::string held;        // the gateway's present certificate, DER; empty from release 0.2.0
-  /// Asks only for the time. It is no kind of its own, because relays of 0.2.0 pass on no other without a certificate.
+  std::string held;        // the gateway's present certificate, DER; empty: it has sent none
+  /// Asks only for the time. It is no kind of its own, because receivers take no other without a certificate.
   std::string nonce;
   PH_FIELDS(public_key, signature, invitation, proof, peer::kMayEnd, held, nonce)
 };
@@ -71,7 +71,7 @@ struct CertificateAnswer {
 struct StandingRequest {
   uint64_t certificate_end = 0;  // 0: the node is not enrolled
   bool current = false;          // only a manager with a quorum may answer
-  uint64_t clock = 0;            // of the node; 0 from release 0.2.0
+  uint64_t clock = 0;            // of the node; 0: not sent
   std::string invitation;        // id of fleet.token, until the first answer without a renewal
   PH_FIELDS(certificate_end, current, peer::kMayEnd, clock, invitation)
 };
@@ -80,7 +80,7 @@ struct Standing {
   bool renew = false;
   uint64_t valid_ms = 0;    // until the renewal is due; 0: there is none
   std::string revocations;  // digest of the document with all revoked fingerprints
-  uint64_t clock = 0;       // of the manager; 0 from release 0.2.0
+  uint64_t clock = 0;       // of the manager; 0: not sent
   uint32_t run = 0;         // only for relays. It changes when the manager may have lost rows
   PH_FIELDS(renew, valid_ms, revocations, peer::kMayEnd, clock, run)
 };
@@ -138,7 +138,7 @@ struct Progress {
   Phase phase = Phase::pending;
   std::string detail;      // for operators
   bool unchanged = false;  // with `done`: the gateway had the content of the plan before
-  std::string holdings{};  // Holdings; release 0.2.0 sends none
+  std::string holdings{};  // Holdings; empty: not sent
   PH_FIELDS(serial, phase, detail, peer::kMayEnd, unchanged, holdings)
 };
 

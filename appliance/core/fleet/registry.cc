@@ -9,9 +9,6 @@
 namespace ph::fleet {
 namespace {
 
-/// A relay of release 0.1.0 removes the state from reports. Another way may bring it meanwhile.
-constexpr Duration kKeepState = 2min;
-
 bool same_report(const Gateway& one, const Gateway& other) {
   return one.report.serial != 0 && one.report.serial == other.report.serial && one.report.origin == other.report.origin;
 }
@@ -85,8 +82,6 @@ void Registry::replace(Row& row, Gateway gateway, bool first_hand, Instant now) 
       row.shared_until = now + kShownFor;
     row.former = row.report.origin;
     row.former_at = row.contact;
-  } else if (!gateway.report.state && !gateway.via.empty() && now < row.state_at + kKeepState) {
-    gateway.report.state = row.report.state;
   }
   gateway.silent = (gateway.silent || row.silent) && row.silent_after && now - gateway.contact > *row.silent_after;
   if (gateway.state_topic.upstream.empty() && !gateway.forgotten) {
@@ -137,7 +132,6 @@ void Registry::reported(const link::Report& report, ByteView via, Instant now) {
     gateway.contact = row->contact;  // heard() was later than the making of the report
   }
   replace(*row, std::move(gateway), true, now);
-  if (report.state) row->state_at = now;
 }
 
 void Registry::heard(const NodeId& node, ByteView name, ByteView site, Instant now) {
@@ -174,12 +168,10 @@ void Registry::restore(Gateway gateway) {
 void Registry::merge(Gateway gateway, Instant now) {
   Row* const row = row_for(gateway.name(), now);
   if (!row || (row->forgotten && (gateway.forgotten || same_report(*row, gateway)))) return;
-  const bool has_state = gateway.report.state.has_value();
   const bool newer = gateway.forgotten ? gateway.contact > row->contact || same_report(*row, gateway)
                                        : gateway.contact - kTransit > row->contact;
   if (newer) {
     replace(*row, std::move(gateway), false, now);
-    if (has_state) row->state_at = now;
   } else if (!row->first_hand && !row->forgotten && !gateway.forgotten && gateway.contact + kTransit > row->contact) {
     if (!same_report(*row, gateway) && gateway.contact > row->contact)
       return replace(*row, std::move(gateway), false, now);

@@ -33,7 +33,6 @@ struct Row : Gateway {
   bool first_hand = false;             // the contact is from a link of this node, not from another node of its cluster
   uint64_t change = 0;                 // Registry::changes() after the last one of this row
   std::optional<Instant> stored;       // the contact on disk; nullopt: the disk lacks more than a contact
-  Instant state_at = Instant::min();   // of the last report with a NodeState
   NodeId former;                       // the node id that had this name before
   Instant former_at = Instant::min();  // its last contact
 

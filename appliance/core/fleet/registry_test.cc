@@ -28,7 +28,7 @@ class RegistryTest : public testing::Test {
     registry_.sweep(now_);
   }
   link::Report report(const std::string& name, char id = 'a') {
-    return {.origin = id_of(id), .name = name, .site = "ams", .serial = ++serial_, .state = {{.version = "0.2.0"}}};
+    return {.origin = id_of(id), .name = name, .site = "ams", .serial = ++serial_, .state = {{.version = "0.4.0"}}};
   }
   static link::Report aged(link::Report report, Duration age) {
     report.age_ms = static_cast<uint32_t>(age / 1ms);
@@ -117,21 +117,6 @@ TEST_F(RegistryTest, AGatewayIsAwayWhenItsReceiverOrRelayHasLostIt) {
   relayed.down = true;
   registry_.reported(relayed, "relay", now_);
   EXPECT_THAT(names({.state = State::away}), ElementsAre("shop-1", "shop-2"));
-}
-
-TEST_F(RegistryTest, TheStateOutlastsAnOldRelayButNotARollback) {
-  const auto without_state = [this] {
-    link::Report out = report("shop-1");
-    out.state.reset();
-    return out;
-  };
-  registry_.reported(report("shop-1"), "new relay", now_);
-  pass(5s);
-  registry_.reported(without_state(), "old relay", now_);
-  EXPECT_EQ(version_of(row("shop-1")), "0.2.0");
-  pass(5s);
-  registry_.reported(without_state(), {}, now_);
-  EXPECT_EQ(version_of(row("shop-1")), "");
 }
 
 TEST_F(RegistryTest, TwoNodesWithOneNameAreNoticedButANewInstallationIsNot) {

@@ -17,7 +17,7 @@ Repeats::Repeats(const Registry& registry, Instant now) : now_(now) {
     if (!is_sending(row, now)) continue;
     for (const link::RouteReport& route : row.report.routes) {
       const uint64_t events = std::min(route.events_a_minute, row.totals.events_a_minute);
-      if (route.receivers.empty()) received_[row.via] += events;  // a row from a node of release 0.2.0
+      if (route.receivers.empty()) received_[row.via] += events;  // the report names no receiver
       for (const auto& receiver : route.receivers) received_[receiver.node] += events / route.receivers.size();
     }
   }

@@ -30,7 +30,7 @@ struct AgentState {
   std::string staged;               // root hash in the other slot; with `applying`, that version is on trial
   std::string trial_failure;        // not empty: the previous version returns; with `soaking`, the configuration
   std::vector<std::string> alarms;  // critical ones from before the plan
-  // Release 0.2.0 drops the members below, and those that it does not know in `plan`.
+  // A file that release 0.2.0 has written lacks the members below, and the later members of `plan`.
   bool whole = false;          // `plan` has all its members
   bool unchanged = false;      // nothing needs a soak time so far
   uint32_t configuration = 0;  // for fleet::Holdings

@@ -49,7 +49,7 @@ class ActionDeskTest : public testing::Test {
 TEST_F(ActionDeskTest, another_gateway_gets_no_further_byte_and_cannot_answer) {
   const uint64_t serial = request("shop-10");
   EXPECT_TRUE(peer::unpack<Orders>(orders("shop-10"))->action);
-  EXPECT_EQ(orders("shop-1"), std::string(3, '\0'));  // as in 0.2.0
+  EXPECT_EQ(orders("shop-1"), std::string(3, '\0'));
   EXPECT_EQ(offered("shop-10"), serial);
   EXPECT_EQ(offered("shop-1"), 0U);
   EXPECT_FALSE(ask({serial, ActionState::done}, "shop-1").ok());

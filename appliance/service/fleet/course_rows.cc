@@ -40,7 +40,7 @@ std::set<std::string> needed_digests(const table::TableStore& tables) {
   for_each_row<Desired>(tables, kDesiredPrefix, [&](const std::string&, const Desired& desired) {
     for (const Chain* chain : {&desired.good, &desired.carried})
       for (const KeptPlan& kept : *chain) {
-        // Gateways of release 0.2.0 also carry out the outdated parts.
+        // A spare with old software also carries out the outdated parts.
         const Plan plan = read_plan(kept.plan).value_or(Plan{});
         out.insert(plan.trust.authorities);
         for (std::string& digest : plan.configuration_documents()) out.insert(std::move(digest));

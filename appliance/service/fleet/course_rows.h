@@ -1,5 +1,4 @@
-// The rows with the desired and the reported state of gateways, in the encoding of records.h. Release 0.2.0 leaves them
-// alone.
+// The rows with the desired and the reported state of gateways, in the encoding of records.h.
 //
 //   x/f/w/<name>    Desired
 //   x/f/s/<name>    Reported

@@ -44,7 +44,7 @@ bool Enrolments::invites_replacement(const std::string& name, const std::string&
   return row && row->replace && row->names == name && row->used < row->uses && now() < row->until;
 }
 
-/// Returns another name that is enrolled with the key; empty if there is none. Release 0.2.0 has permitted that.
+/// Returns another name that is enrolled with the key; empty if there is none. Rows of release 0.2.0 can share a key.
 std::string Enrolments::other_holder(const std::string& key, const std::string& name) const {
   for (const auto& [place, row] : tables_.scan(kEnrolmentPrefix)) {
     if (!ByteView(row.value).substr(0, 2 * kFingerprintBytes).contains(key)) continue;  // faster than decoding each row
@@ -106,8 +106,9 @@ Result<Enrolments::Step> Enrolments::decide(const std::string& name, const Certi
   }
   if (const auto row = find(name); row && row->key == key) {
     if (invitation && invitation->replace) return Step::new_key;  // the replaced machine has a copy of this key
-    // A gateway of 0.2.0 ignores start dates only while its clock is before that of its own certificate. If it asks
-    // early, its link fails, and a new certificate helps if the cause is a late clock.
+    // A spare with old software sends no certificate, and cannot ask for the time. It ignores start dates only while
+    // its clock is before that of its own certificate. If it asks early, its link fails, and a new certificate helps if
+    // the cause is a late clock.
     const bool stuck = request.held.empty() && now() > row->issued + 1h / 1ms;
     if (now() < row->issued + issuing_->absent_max / 1ms)
       return now() < renewal_time(name, *row) && !stuck ? Step::keep : Step::renew;

@@ -50,8 +50,7 @@ bool IdentityDesk::serve(const link::Ask& ask, const link::OnAnswer& done) {
 
 // --- certificates
 
-/// No receiver sees a certificate that has expired, and a relay of 0.2.0 reports none. So a refused request is
-/// examined.
+/// No receiver sees a certificate that has expired, so a refused request is examined.
 void IdentityDesk::certify(const std::string& name, const CertificateRequest& request, const link::OnAnswer& done) {
   enrolments_.certify(name, request, [=, this](const link::Answer& answer) {
     const auto& issuing = enrolments_.issuing();

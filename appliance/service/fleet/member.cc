@@ -76,7 +76,7 @@ void Member::take_standing(const link::Answer& answer) {
   if (!standing->renew) invitation_.clear();
   clock_.heard(standing->clock);
   witness_.heard(standing->run);
-  if (standing->clock != 0) exchange_receipts(standing->revocations);  // a manager of 0.2.0 has none
+  exchange_receipts(standing->revocations);
   const bool receives = host_.trusts_issuer();
   if (receives && standing->revocations != stored_revocations_)
     return fetch_revocations(std::make_shared<Document>(standing->revocations, ""));

@@ -36,7 +36,7 @@ void MemberClock::tick() {
     if (answer.status == link::Answer::Status::unavailable) return pause(kPollsWithoutAnswer);
     refusals_ = host_.date_refusals();
     const auto proof = answer.ok() ? peer::unpack<TimeProof>(answer.body) : std::nullopt;
-    if (!proof) return pause(kPollsAfterAnswer);  // as from a manager of 0.2.0
+    if (!proof) return pause(kPollsAfterAnswer);
     host_.verify(*proof, nonce, [this, time = proof->time](const Result<>& verified) {
       pause(kPollsAfterAnswer);
       verified ? take(time) : log_warn("manager_time_refused", {{"reason", verified.error().detail}});

@@ -62,7 +62,7 @@ struct EnrolledKey {
 };
 
 struct UnknownKey {
-  std::string key;  // fingerprint; empty: only nodes of release 0.2.0 have seen the certificate
+  std::string key;  // fingerprint; empty: no receiver has reported it yet
   uint64_t seen = 0;
   uint64_t until = 0;  // 0: until an operator decides
   PH_FIELDS(key, seen, until)

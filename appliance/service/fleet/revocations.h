@@ -12,7 +12,7 @@
 namespace ph::fleet {
 
 /// Returns true for the report of a relay about a certificate. Each relay sends such reports as its own ones; one that
-/// has passed a relay of 0.2.0 could be the text of a gateway.
+/// has passed a further node could be the text of a gateway.
 inline bool is_witness(const link::Ask& ask) {
   return ask.kind == link::Ask::Kind::witness && ask.hops == 0 && ask.body.size() == kFingerprintBytes;
 }

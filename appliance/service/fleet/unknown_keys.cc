@@ -24,8 +24,7 @@ std::vector<UnknownKey> unknown_keys(const table::TableStore& tables, const std:
 }
 
 std::string unknown_key_remedy(const std::string& name, const UnknownKey& key) {
-  if (key.key.empty())
-    return "its key is not reported yet: try again in a few minutes, or update its relay if that has release 0.2.0";
+  if (key.key.empty()) return "its key is not reported yet: try again in a few minutes";
   return "run `posthouse fleet adopt " + name + "`, or `posthouse fleet revoke " + name + " --key " + to_hex(key.key) +
          "`";
 }

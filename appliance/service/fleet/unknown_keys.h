@@ -26,7 +26,7 @@ class UnknownKeys {
 
   UnknownKeys(table::TableStore& tables, port::Loop& loop) : tables_(tables), loop_(loop) {}
 
-  /// Notes a verified certificate. `key` is empty if only nodes of release 0.2.0 have seen it.
+  /// Notes a verified certificate. `key` is empty if no receiver has reported it yet.
   void seen(const std::string& name, const std::string& key);
   /// Call it once a second.
   void tick();
