@@ -76,8 +76,6 @@ Result<> write_backup(const BackupOptions& o, const settings::Settings& settings
   for (const host::BackupFile& file : files.machine)
     PH_TRY(archive.add(std::string(kMachineEntries) + file.path, file.bytes));
   PH_ASSIGN(const json::object named, perform_backup(o, "backup.consumers", {}));
-  if (!named.contains("consumers"))
-    fmt::print(stderr, "warning: the running node is older than 0.3.0, so its named consumers are not included\n");
   if (const std::string bytes = security::base64_decode(text_field(named, "consumers")).value_or(""); !bytes.empty())
     PH_TRY(archive.add("consumers", bytes));
   std::string from;

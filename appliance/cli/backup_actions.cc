@@ -204,7 +204,6 @@ host::HelperAnswer read_consumers(const std::string& config) {
   auto bytes = ask_node(*settings, {.target = "/consumers"});
   if (!bytes && bytes.error().code == io::api_errors::unreachable)
     bytes = host::read_stopped_store(settings->node.data_dir, host::kArchiveEntryMax, stored_consumers);
-  if (!bytes && bytes.error().detail.starts_with("NOT_FOUND")) return {};  // an older version is still running
   if (!bytes) return failure_of(kFailed, bytes.error());
   return {kDone, {}, {{"consumers", security::base64_encode(*bytes)}}};
 }

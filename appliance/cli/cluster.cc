@@ -74,7 +74,7 @@ int report_declined() {
   return report_error(kInvalid, {members::errors::refused, "nothing was changed"});
 }
 
-/// Runs a command of the node that gives up data. A node of release 0.1.0 cannot list it.
+/// Runs a command of the node that gives up data.
 int give_up_members(const MemberOptions& o, const char* method, const std::string& path, const char* further,
                     const std::string& result) {
   const auto listed = try_node(o, {.target = "/api/v5/cluster/" + path});

@@ -111,20 +111,13 @@ class NodeStore final : public EventStore {
 
   Result<> read(const Read& what, const Take& take) override {
     Result<> done = stream({.target = read_target(what)}, std::bind_front(&NodeStore::take_batch, this, take));
-    if (!done && !what.lease.empty() && o_.lease.empty() && done.error().detail.contains("unknown parameter")) {
-      note("this node is older than 0.3.0, and has no leases");
-      leases_ = false;
-      done = stream({.target = read_target(what)}, std::bind_front(&NodeStore::take_batch, this, take));
-    }
-    if (!done && done.error().detail.contains("unknown parameter"))
-      note("--cluster, --fail-on-gap and --lease need a node of release 0.3.0");
     waiting_ = !done && done.error().code == store_errors::leased;
     return done;
   }
 
   Result<std::string> confirm(const std::string& position, const std::string& lease) override {
     boost::json::object body{{"position", position}};
-    if (!lease.empty() && leases_) body["lease"] = lease;
+    if (!lease.empty()) body["lease"] = lease;
     PH_ASSIGN(const std::string text, send({"PUT", consumer_target(""), admin::json_text(body)}));
     const boost::json::object answer = parse_object_or_empty(text);
     if (const auto absent = texts_of_array(answer, "absent"); !absent.empty()) {
@@ -188,8 +181,8 @@ class NodeStore final : public EventStore {
     Parameters more{{"format", "batches"}, {"consumer", o_.consumer}, {"follow", o_.follow ? "true" : ""}};
     if (what.one_batch)
       more.insert(more.end(), {{"batches", "1"}, {"batch_bytes", std::to_string(consumers::kBatchBytesMax)}});
-    if (leases_) more.emplace_back("lease", what.lease);
-    if (leases_ && what.lease_time > 0s) more.emplace_back("lease_time", fmt::format("{}ms", what.lease_time / 1ms));
+    more.emplace_back("lease", what.lease);
+    if (what.lease_time > 0s) more.emplace_back("lease_time", fmt::format("{}ms", what.lease_time / 1ms));
     // The node counts this time back from the moment at which it handles the request. Without a margin, it would miss
     // a confirmation in the first milliseconds of the wait, and these events would be processed twice.
     constexpr Duration kRequestTakesMax = 5s;
@@ -248,8 +241,7 @@ class NodeStore final : public EventStore {
   const Instant began_ = io::steady_now();
   std::optional<http::Response> refusal_;  // of the last request
   std::set<std::string> notes_;
-  std::string end_;  // as of the first batch, so that a producer cannot keep the command running
-  bool leases_ = true;
+  std::string end_;       // as of the first batch, so that a producer cannot keep the command running
   bool waiting_ = false;  // for the lease
 };
 

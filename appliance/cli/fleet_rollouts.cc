@@ -138,7 +138,7 @@ int apply_plans(const RolloutOptions& o) {
   if (!text) return report_error(kInvalid, text.error());
   http::Request request{.method = "POST", .target = fleet::kPreviewPath, .body = std::move(*text)};
   if (o.dry_run) return preview_plans(o, std::move(request));
-  // The second request reports each error, and the node may still run a release without previews.
+  // The second request reports each error.
   if (const auto preview = try_node(o, request); preview && preview->status == 200) {
     if (!o.json) fmt::print("{}", fleet::preview_text(preview->body).value_or(""));
     std::fflush(stdout);

@@ -37,13 +37,11 @@ host::HelperActions helper_actions() {
 }
 
 int perform(const std::string& action, boost::json::object arguments, int body_fd, bool json) {
-  warn_after_install(action);
   return print(host::perform(helper_actions(), action, std::move(arguments), body_fd), json);
 }
 
 host::HelperAnswer perform_for(const std::string& given, void (*add)(host::HelperActions&, const std::string&),
                                const std::string& action, boost::json::object arguments, int body_fd) {
-  warn_after_install(action);
   std::string config = chosen_config(given);
   // The root helper needs systemd.
   if (config.empty() && ::geteuid() != 0 && host::runs_without_systemd(kServiceConfiguration))

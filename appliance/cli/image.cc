@@ -9,7 +9,6 @@
 #include "base/log.h"
 #include "cli/cli.h"
 #include "cli/helper.h"
-#include "cli/install.h"
 #include "cli/node.h"
 #include "core/settings/units.h"
 #include "host/fleet/agent_state.h"
@@ -83,10 +82,7 @@ void add_update_verb(CLI::App& image, int& code, const std::shared_ptr<ImageOpti
   update->footer(
       "After an interruption, the same command continues the update. The new version must pass the health gate; "
       "otherwise the machine rolls back to the version that runs now.");
-  update->callback([o, &code] {
-    warn_after_install("image-update");
-    code = image_update(*o);
-  });
+  update->callback([o, &code] { code = image_update(*o); });
 }
 
 }  // namespace

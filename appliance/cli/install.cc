@@ -18,15 +18,6 @@
 namespace ph::cli {
 namespace {
 
-/// Scripts for release 0.2.0 may go on after an installation, for example to prepare the next disk. The node stays
-/// stopped, because the new disk would lack the events that it acknowledges.
-bool changes_old_medium(std::string_view action) {
-  static constexpr std::string_view kActions[] = {
-      "add-admin-key",  "config-apply", "config-revert",   "config-rollback", "forget-recovery-key", "image-good",
-      "image-rollback", "image-update", "import-settings", "pki.install",     "pki.request"};
-  return std::ranges::count(kActions, action) > 0 && just_installed();
-}
-
 std::vector<std::string> paths_of_settings() {
   const std::string text = io::read_config_text(kServiceConfiguration).value_or("");
   std::vector<std::string> out = {kServiceConfiguration};
@@ -87,15 +78,8 @@ void refuse_changes_after_install(host::HelperActions& actions) {
       "power",       "reset",         "restart-node",   "show-log",    "support"};
   if (const std::string notice = host::moved_notice(); !notice.empty())
     actions.refuse(notice, [](std::string_view name) {
-      return changes_old_medium(name) ||
-             std::ranges::any_of(kAllowed, [name](std::string_view allowed) { return name.starts_with(allowed); });
+      return std::ranges::any_of(kAllowed, [name](std::string_view allowed) { return name.starts_with(allowed); });
     });
-}
-
-void warn_after_install(std::string_view action) {
-  if (changes_old_medium(action))
-    std::fputs("warning: this machine has moved to another disk, which will lack this change; the node stays stopped\n",
-               stderr);
 }
 
 bool just_installed() {

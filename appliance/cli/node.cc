@@ -51,10 +51,6 @@ constexpr std::pair<std::string_view, std::string_view> kFieldNames[] = {
     {"payload_size", "payload_bytes"},
 };
 
-// An earlier release printed these fields as the API has them, so --json prints them beside the renamed ones.
-constexpr std::string_view kReleasedApiNames[] = {"user_id", "is_superuser", "ipaddress",
-                                                  "time_ms", "since_ms",     "at_ms"};
-
 std::string_view field_name(std::string_view of_api) {
   const auto* const found =
       std::ranges::find(kFieldNames, of_api, &std::pair<std::string_view, std::string_view>::first);
@@ -69,18 +65,16 @@ std::optional<std::string> name_of_time(std::string_view key, const json::value&
 }
 
 /// Gives all fields their names on the command line. A field whose new name exists already keeps the old one.
-/// The fields in `kept` also stay as they are.
-json::value renamed(const json::value& from, std::span<const std::string_view> kept = {}) {
+json::value renamed(const json::value& from) {
   if (from.is_array()) {
     json::array out;
-    for (const json::value& item : from.get_array()) out.push_back(renamed(item, kept));
+    for (const json::value& item : from.get_array()) out.push_back(renamed(item));
     return out;
   }
   if (!from.is_object()) return from;
   const json::object& fields = from.get_object();
   json::object out;
   for (const auto& [key, value] : fields) {
-    if (std::ranges::count(kept, std::string_view(key)) > 0) out.emplace(key, value);
     if (const auto time = name_of_time(key, value)) {
       out.emplace(*time, admin::rfc3339(from_unix_ms(value.get_int64())));
       continue;
@@ -90,19 +84,9 @@ json::value renamed(const json::value& from, std::span<const std::string_view> k
       continue;
     }
     const std::string_view name = field_name(key);
-    out.emplace(fields.contains(name) ? std::string_view(key) : name, renamed(value, kept));
+    out.emplace(fields.contains(name) ? std::string_view(key) : name, renamed(value));
   }
   return out;
-}
-
-void add_former_names(json::value& to, const std::vector<FormerName>& names) {
-  if (json::array* const items = to.if_array())
-    for (json::value& item : *items) add_former_names(item, names);
-  json::object* const fields = to.if_object();
-  if (!fields) return;
-  for (auto& field : *fields) add_former_names(field.value(), names);
-  for (const auto& [name, former] : names)
-    if (const json::value* const value = fields->if_contains(name)) fields->emplace(former, json::value(*value));
 }
 
 void print_error_document(const NodeOptions& node, std::string_view code, std::string_view message) {
@@ -270,7 +254,7 @@ int print_list(const NodeOptions& node, const std::string& target, size_t limit,
   return list ? print_document(node, *list, to_text) : code;
 }
 
-void print_json(std::string_view document, const std::vector<FormerName>& former_names) {
+void print_json(std::string_view document) {
   boost::system::error_code failed;
   const json::value parsed = json::parse(document, failed);
   if (failed) {
@@ -278,8 +262,7 @@ void print_json(std::string_view document, const std::vector<FormerName>& former
     return;
   }
   json::object out{{"schema", 1}};
-  json::value fields = renamed(parsed, kReleasedApiNames);
-  add_former_names(fields, former_names);
+  const json::value fields = renamed(parsed);
   if (fields.is_object())
     out.insert(fields.get_object().begin(), fields.get_object().end());
   else

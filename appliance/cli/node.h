@@ -81,12 +81,8 @@ int print_document(const NodeOptions& node, std::string_view document, ToText to
 int print_fields(const NodeOptions& node, std::string_view document);
 /// Prints a result that is only a text without --json.
 int print_done(const NodeOptions& node, std::string_view document, const std::string& text);
-/// The name of a field in a document, and the name that an earlier release gave it.
-struct FormerName {
-  std::string_view name, former;
-};
-/// Prints a document. Each field in `former_names` is printed under both names, at any depth.
-void print_json(std::string_view document, const std::vector<FormerName>& former_names = {});
+/// Prints a document of the API, with the names that its fields have on the command line.
+void print_json(std::string_view document);
 
 /// Returns the rule that an invalid topic filter breaks.
 std::string_view filter_fault(std::string_view filter);

@@ -49,9 +49,8 @@ std::optional<std::string> fetch_views(const PathAuditOptions& o, bool json, int
     boost::json::object document = object_in(client.send({.target = std::string(tally::kViewsPath)}).value_or(""));
     const boost::json::array* const more = document["views"].if_array();
     if (!more) {
-      code = report_error(
-          std::max(client.code(), kFailed),
-          {"cli.no_answer", "--with " + address + ": no counts from the API of a node of release 0.3.0 or later"});
+      code = report_error(std::max(client.code(), kFailed),
+                          {"cli.no_answer", "--with " + address + ": no counts from the API of a node"});
       return std::nullopt;
     }
     views.insert(views.end(), more->begin(), more->end());

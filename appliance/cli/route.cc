@@ -62,9 +62,7 @@ int route_explain(const RouteOptions& o) {
   explained.line = o.line;
   explained.now = io::wall_now();
   if (o.json)
-    print_json(admin::to_json(explained), {{.name = "size_max_bytes", .former = "max_bytes"},
-                                           {.name = "on_full", .former = "full"},
-                                           {.name = "expire_after_seconds", .former = "keep_seconds"}});
+    print_json(admin::to_json(explained));
   else
     print_text(admin::to_text(explained));
   return explained.refused.empty() ? kDone : kFailed;

@@ -135,7 +135,7 @@ int audit(const NodeOptions& o) {
   const auto audited = admin::audit(*status);
   if (!audited) return report_error(kFailed, audited.error());
   if (o.json)
-    print_json(admin::to_json(*audited), {{.name = "data", .former = "rows"}});
+    print_json(admin::to_json(*audited));
   else
     print_text(admin::to_text(*audited));
   return audited->sound() ? kDone : kFailed;
@@ -172,7 +172,6 @@ void add_spool_verbs(CLI::App& app, int& code) {
       code = o->stop_node || over_ssh() ? spool_through_helper(called, *o) : ph::cli::spool(called, *o);
     });
   }
-  add_dead_letter_verbs(*spool, code)->group("");  // its name in earlier versions
   add_dead_letter_verbs(app, code);
 
   CLI::App* audited = app.add_subcommand("audit", "check the sums of this node, and list the data that it has lost");

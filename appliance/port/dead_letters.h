@@ -1,5 +1,5 @@
 // DeadLetters: events that a receiver or sink rejected permanently. They are durable, with one file for each route; an
-// operator reads them with `posthouse spool dead-letter`. store/dead_letter implements it.
+// operator reads them with `posthouse dead-letter`. store/dead_letter implements it.
 #pragma once
 
 #include <cstdint>

@@ -180,7 +180,7 @@ def test_generated_secrets_log_in_and_chosen_passwords_keep_their_slow_hash(gate
     many = cli(node, "users", "generate", "--replace", "eva", *(f"bulk-{number}" for number in range(2000))).splitlines()
     assert len(many) == 2001 and pub(node, user=many[-1])[0] == 0
     listed = json.loads(cli(node, "users", "list", "--json"))["data"]
-    assert [row["username"] for row in listed if row["is_superuser"]] == ["eva"]
+    assert [row["username"] for row in listed if row["superuser"]] == ["eva"]
 
 
 def test_a_mosquitto_password_file_is_imported(gateway, tmp_path):
@@ -237,7 +237,7 @@ def test_rules_hold_at_once_and_take_away_subscriptions(gateway, subscribe):
     rows = json.loads(cli(node, "acl", "list", "--json"))["data"]
     assert [row.get("id", row["origin"]) for row in rows] == [first, int(second), "default", "default"]
     assert rows[1] == {"id": int(second), "origin": "api", "permission": "deny", "action": "all", "username": "u",
-                       "address": "10.0.0.0/8", "ipaddress": "10.0.0.0/8", "topics": ["other/%c", "eq x/#"]}
+                       "address": "10.0.0.0/8", "topics": ["other/%c", "eq x/#"]}
     assert "plant/secret/#" in cli(node, "acl", "list")
     cli(node, "acl", "remove", str(first))
     other = subscribe(node, "plant/#")

@@ -10,7 +10,7 @@ def test_two_nodes_without_an_api_table(net):
     net.start()
     for node in nodes:
         assert json.loads(node.command("status", "--json", "-c", node.config_path).stdout)["node"] == node.name
-        for words in (("users", "list"), ("acl", "list"), ("ban", "list"), ("spool", "dead-letter", "list"), ("audit",),
+        for words in (("users", "list"), ("acl", "list"), ("ban", "list"), ("dead-letter", "list"), ("audit",),
                       ("clients", "list"), ("alarms", "list"), ("alarms", "list", "--history")):
             done = node.command(*words, "-c", str(node.config_path))
             assert done.returncode == 0, (words, done.stderr)

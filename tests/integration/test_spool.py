@@ -362,7 +362,7 @@ def test_commands_of_root_leave_files_that_the_node_can_open(open_net):
     node = open_net.node("node", listener=True, user=65534)
     node.start().stop()
     for command in (["spool", "list"], ["spool", "repair"], ["clients", "list"], ["clients", "remove", "--user", "a"],
-                    ["spool", "dead-letter", "drop", "--all"]):
+                    ["dead-letter", "drop", "--all"]):
         done = node.command(*command, "-c", str(node.config_path))
         assert "ermission" not in done.stderr, done
         assert [path for path in node.data.rglob("*") if path.stat().st_uid != 65534] == [], command

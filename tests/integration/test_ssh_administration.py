@@ -240,15 +240,15 @@ def test_the_spool_and_the_store_are_repaired_without_a_shell(gw):
     assert queued() == 1
 
 
-def test_a_medium_that_was_installed_from_warns_of_changes_and_takes_no_events(gw):
+def test_a_medium_that_was_installed_from_refuses_changes_and_takes_no_events(gw):
     gw.machine.run("systemctl stop posthouse; touch /var/lib/posthouse-system/moved /run/posthouse-system/moving")
     for command in ("system remove-key anna", "system restart-node"):
         assert "has moved to another disk" in gw.refused(command, 1)
     gw.ssh("config confirm")
     gw.machine.write("next.toml", PLAIN)
     for command in (f"system add-key {CLEO}", "config apply --no-confirm < next.toml", "config rollback", "pki request"):
-        assert "will lack this change" in gw.ssh(command + " 2>&1")
-    assert gw.administrators() == ["anna", "cleo"] and not connects(gw, "")
+        assert "has moved to another disk" in gw.refused(command, 1)
+    assert gw.administrators() == ["anna"] and not connects(gw, "")
     gw.ssh("system restart-node --resume")
     gw.ssh(f"system add-key {BERT}")
     assert connects(gw, "")

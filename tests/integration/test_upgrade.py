@@ -84,22 +84,22 @@ def test_a_new_certificate_ends_the_alarm(net):
     net.stop()
 
 
-def test_both_names_of_a_field_have_one_value_and_text_has_one_name(net):
+def test_a_field_has_one_name(net):
     node = net.node("one", listener=True, upstreams={"next": [f"127.0.0.1:{net.ports.take()}"]}, routes=[
         {"name": "all", "topics": ["#"], "to": ["next"],
          "spool": {"size_max": "2MiB", "expire_after": "1h", "on_full": "drop_oldest"}}]).start()
     user = document(node, "users", "add", "ann", "-p", "secret", "--superuser", "--iterations", "10")
-    assert [user[name] for name in ("user_id", "username", "is_superuser", "superuser")] == ["ann", "ann", True, True]
+    assert (user["username"], user["superuser"]) == ("ann", True) and not user.keys() & {"user_id", "is_superuser"}
     rule = document(node, "acl", "add", "deny", "--address", "192.0.2.0/24")
-    assert rule["ipaddress"] == rule["address"] == "192.0.2.0/24"
+    assert rule["address"] == "192.0.2.0/24" and "ipaddress" not in rule
     status = wait_until(lambda: (seen := document(node, "status"))["alarms"] and seen, 30)
     for fields, number, text in ((status, "time_ms", "time_at"), (status["alarms"][0], "since_ms", "since_at")):
-        assert int(datetime.datetime.fromisoformat(fields[text]).timestamp()) == fields[number] // 1000
+        assert datetime.datetime.fromisoformat(fields[text]) and number not in fields
     audit = document(node, "audit")
-    assert audit["rows"] == audit["data"] != []
+    assert audit["data"] and "rows" not in audit
     route, = document(node, "route", "explain", "a", "--as", "topic")["routes"]
-    assert route["max_bytes"] == route["size_max_bytes"] == 2 << 20 and route["full"] == route["on_full"] == "drop_oldest"
-    assert route["keep_seconds"] == route["expire_after_seconds"] == 3600
+    assert (route["size_max_bytes"], route["on_full"], route["expire_after_seconds"]) == (2 << 20, "drop_oldest", 3600)
+    assert not route.keys() & {"max_bytes", "full", "keep_seconds"}
     assert verb(node, "users", "list").count("ann") == verb(node, "acl", "list").count("192.0.2.0/24") == 1
     net.stop()
 

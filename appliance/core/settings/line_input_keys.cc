@@ -11,7 +11,9 @@ namespace ph::settings {
 namespace {
 
 constexpr size_t kSecretBytesAdvised = 16;
-constexpr Bytes kFormerRequestMax = 8_MiB;  // `config show` of release 0.2.0 prints it for each protocol
+// Files and revisions that were made with `config show` of release 0.2.0 have this value in each input. A node must
+// still start with them.
+constexpr Bytes kFormerRequestMax = 8_MiB;
 
 const Table<LineInput>& input_table() {
   using Row = LineInput;

@@ -1,5 +1,5 @@
 // Format of the file: seconds since 1970 as a decimal number and a newline, then the line "earliest". Releases up to
-// 0.2.0 ignore that line, and write a reading of the clock without it. Anything else counts as no saved time.
+// 0.2.0 wrote a reading of the clock without that line. Anything else counts as no saved time.
 #include "host/system/clock.h"
 
 #include <fcntl.h>

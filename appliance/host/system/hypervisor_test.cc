@@ -117,7 +117,6 @@ TEST_F(Hypervisor, keeps_the_name_of_a_machine_that_an_earlier_release_has_provi
   edit("network-config", "192.0.2.10", "192.0.2.11");
   start();
   EXPECT_THAT(planned(), HasSubstr("Address=192.0.2.11/24"));
-  // The earlier release reads this folder after a rollback.
   EXPECT_FALSE(std::filesystem::exists(root_.path() + std::string(kImportedNetworks)));
 }
 

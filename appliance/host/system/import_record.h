@@ -1,6 +1,6 @@
 // ImportRecord: the files and SSH keys that earlier imports have seen, so that a later one takes only the new ones.
 //
-// kImportRecord has a line "source TAB name TAB digest" for each. Releases before 0.3.0 ignore it.
+// kImportRecord has a line "source TAB name TAB digest" for each.
 #pragma once
 
 #include <string>

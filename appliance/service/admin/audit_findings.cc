@@ -4,10 +4,8 @@
 
 #include <algorithm>
 
-#include "base/counted.h"
 #include "base/printable.h"
 #include "codec/json/read.h"
-#include "service/admin/incident_kinds.h"
 
 namespace ph::admin {
 namespace {
@@ -25,30 +23,16 @@ bool is_unresolved(const boost::json::value& finding) {
   return !flag_field(finding.get_object(), "resolved");
 }
 
-/// A node before 0.3.0 keeps no record of its losses.
-void add_findings_of_counters(const boost::json::object& status, boost::json::array& to) {
-  for_each_object(status, "routes", [&](const boost::json::object& row) {
-    const std::string about = fmt::format("route {} to {}", text_field(row, "route"), text_field(row, "target"));
-    if (const uint64_t n = number_field(row, "dropped_bytes"))
-      to.push_back(open_finding("source_bytes_lost", about, counted(n, "byte")));
-    if (const uint64_t n = number_field(row, "dropped_damaged"))
-      to.push_back(open_finding("events_damaged", about, counted(n, "event")));
-  });
-}
-
 }  // namespace
 
 boost::json::array audit_findings(const boost::json::object& status) {
   boost::json::array out;
-  const bool recorded = status.contains("lost");
   for_each_object(status, "lost", [&](const boost::json::object& row) { out.push_back(row); });
-  if (!recorded) add_findings_of_counters(status, out);
   // A node that waits to start has checked nothing. Its alarm has the cause.
   const bool waits = text_field(status, "node_id").empty();
   for_each_object(status, "alarms", [&](const boost::json::object& alarm) {
     const std::string code = text_field(alarm, "code");
-    const IncidentKind* const kind = recorded ? nullptr : find_incident_kind(code);
-    if (waits || (kind && kind->loss) || std::ranges::count(kOutsideTheSums, std::string_view(code)) > 0)
+    if (waits || std::ranges::count(kOutsideTheSums, std::string_view(code)) > 0)
       out.push_back(open_finding(code, text_field(alarm, "about"), text_field(alarm, "text")));
   });
   return out;

@@ -76,7 +76,7 @@ Result<std::vector<std::string>> routes_of(port::Files& files, const std::string
   return routes;
 }
 
-/// Removes the words of the server, which can quote the event. Older releases also wrote a text before "HTTP ".
+/// Removes the words of the server, which can quote the event. Old letters also have a text before "HTTP ".
 void hide_response_bodies(std::vector<dead_letter::Found>& letters) {
   for (dead_letter::Found& found : letters) {
     std::string& reason = found.letter.reason;
@@ -131,13 +131,12 @@ struct LetterList {
 constexpr Column<LetterList> kLetterMetaColumns[] = {
     {"count", "integer", "", PH_VALUE(row.letters.size())},
     {"hasnext", "boolean", "", PH_VALUE(row.more)},
-    {"more", "boolean", "The name of `hasnext` in an earlier release.", PH_VALUE(row.more)},
     {"stray_bytes", "integer", "", PH_VALUE(row.stray_bytes)},
 };
 
 constexpr Column<LetterList> kLetterListColumns[] = {
     {"data", "array", "Dead letters.", PH_UNLISTED(kFoundColumns, row.letters)},
-    {"meta", "object", "count, hasnext (also as more) and stray_bytes.", PH_UNLISTED(kLetterMetaColumns, row)},
+    {"meta", "object", "count, hasnext and stray_bytes.", PH_UNLISTED(kLetterMetaColumns, row)},
 };
 
 }  // namespace
