@@ -91,9 +91,10 @@ class ConnectionProbe final : public port::ConnectionHandler {
   void on_frame(const link::Frame& frame, const port::Peer& peer) {
     if (const auto* const hello = std::get_if<link::Hello>(&frame)) {
       greeted_ = true;
-      const std::string fault = relay::handshake_fault(*hello, peer, {});
+      std::string fault = relay::handshake_fault(*hello, peer, {});
+      if (fault.empty()) fault = relay::outdated_receiver(*hello);
       // Without TLS, a receiver has no certificate to check, and answers no request.
-      if (!fault.empty() || !peer.encrypted || !(hello->features & link::features::ask)) end(printable(fault));
+      if (!fault.empty() || !peer.encrypted) end(printable(fault));
     } else if (const auto* const answer = std::get_if<link::Answer>(&frame)) {
       const bool refused = answer->status == link::Answer::Status::refused && !answer->body.contains("too many relays");
       end(refused ? "refused by the receiver: " + printable(answer->body) : "");

@@ -32,7 +32,6 @@ std::vector<relay::IntakeRoute> intake_routes(const ReceiverContext& context) {
     out.push_back(
         {route.name, queue.log.get(), [&queue] { return queue.full(); }, distinguishes_categories(route),
          leads_to_files(route),
-         std::ranges::any_of(route.to, [&](const auto& to) { return is_link(context.settings, to.name()); }),
          std::ranges::any_of(route.to, [&](const auto& to) { return hashes_lines(context.settings, to.name()); }),
          [&queue] { return queue.has_parked(); },
          [&queue, &disk = context.storage.data_reserve()](ByteView category, ByteView topic) {

@@ -21,8 +21,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
                                  .payload = ph::Slice(std::string("a\n\nbc\n")),
                                  .table = std::make_shared<ph::event::LineTable>(*table)};
     for (const ph::event::Block& run : cut_into_runs(block))
-      for (const ph::event::Block& form : {run, without_table(run)})
-        PH_ASSERT(ph::event::decode(ph::Slice(encode(form))).value().id == run.id, "events keep their ids");
+      PH_ASSERT(ph::event::decode(ph::Slice(encode(run))).value().id == run.id, "events keep their ids");
   }
   std::string framed;
   ph::put_fixed<uint32_t>(framed, static_cast<uint32_t>(size + 8));

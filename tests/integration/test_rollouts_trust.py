@@ -18,16 +18,16 @@ class Impostor(socketserver.ThreadingTCPServer):
     """Takes the place of a stopped manager. `answers` has a function of the request's body for each kind."""
     allow_reuse_address = daemon_threads = True
 
-    def __init__(self, manager):
+    def __init__(self, manager, features):
         super().__init__(("127.0.0.1", manager.link_port), None)
         self.context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         self.context.load_cert_chain(manager.tables["tls"]["cert"], manager.tables["tls"]["key"])
-        self.answers = {}
+        self.answers, self.features = {}, features
 
     def finish_request(self, request, _):
         with contextlib.suppress(OSError):
             peer = link.Peer(connected=self.context.wrap_socket(request, server_side=True), seconds=120)
-            peer.send(link.hello(name="fra", features=TAKES_REQUESTS))
+            peer.send(link.hello(name="fra", features=self.features))
             while got := peer.next():
                 if got[0] == link.PING:
                     peer.send(link.frame(link.PONG, got[1]))
@@ -53,7 +53,7 @@ def first_plan(signed):
 
 
 @pytest.fixture
-def taken_over(shops):
+def taken_over(shops, request):
     """Returns a gateway with all rights that has taken a plan, its impostor, and an older plan."""
     shops.add_manager().start()
     (gateway,) = shops.start_gateways("shop-1", allow="config,update,trust")
@@ -66,7 +66,7 @@ def taken_over(shops):
     shops.start_agent(gateway)
     files = [gateway.config_path, gateway.tables["tls"]["ca"], *managed.files_of(gateway).values()]
     before = [file.read_bytes() for file in files]
-    with Impostor(shops.manager) as impostor:
+    with Impostor(shops.manager, getattr(request, "param", TAKES_REQUESTS | link.PARK_FEATURE)) as impostor:
         threading.Thread(target=impostor.serve_forever, daemon=True).start()
         yield gateway, impostor, old
         impostor.shutdown()
@@ -90,6 +90,14 @@ def test_a_changed_old_or_foreign_plan_raises_an_alarm(shops, net, taken_over):
     impostor.answers[managed.DOCUMENT] = lambda _: TEMPLATE + '[log]\nlevel = "debug"\n'
     impostor.offer(serial, good)
     wait_alarm(gateway, "fleet_plan_failed", "another document")
+
+
+@pytest.mark.parametrize("taken_over", [TAKES_REQUESTS], indirect=True)
+def test_a_gateway_gets_its_plan_from_a_receiver_that_is_too_old_for_its_events(taken_over):
+    gateway, impostor, (serial, old) = taken_over
+    wait_alarm(gateway, "upstream_unreachable", "runs a release before 0.4.0")
+    impostor.offer(serial + 1_000_000, old)
+    wait_alarm(gateway, "fleet_plan_failed", "is not newer")  # so it has asked for the plan, and has read it
 
 
 def test_a_renewal_adds_no_authority_and_replaces_no_key(shops, taken_over):

@@ -60,7 +60,6 @@ void Receiver::crash() {
 void Receiver::accept(const std::shared_ptr<Connection>& c) {
   link::Hello hello;
   hello.node.raw[0] = static_cast<unsigned char>(index_ + 1);
-  hello.features = link::features::need;
   send(*c, hello);
 }
 

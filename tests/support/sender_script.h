@@ -39,7 +39,7 @@ class SenderScript {
     take();
     link::Hello hello;
     hello.node.raw[0] = static_cast<unsigned char>(r + 1);
-    hello.features = link::features::strict;
+    hello.features = features;
     sender_->connected(r, hello, now_);
   }
   /// RESUMED for the RESUMEs that were sent to `r` last.
@@ -127,6 +127,8 @@ class SenderScript {
     take();
     return sent_;
   }
+  uint64_t features =  // of the next HELLO
+      link::features::strict | link::features::origin | link::features::line_table | link::features::details;
   bool durable_at_once = true;
   bool takes_back = false;                                     // as a source of files does
   std::map<std::pair<uint64_t, uint64_t>, uint64_t> attempts;  // strict: the latest of each range that was sent

@@ -6,8 +6,6 @@
 #include "base/limits.h"
 #include "base/stored_records.h"
 #include "codec/event/line_table.h"
-#include "codec/event/passed_over.h"
-#include "codec/event/retained_state.h"
 #include "codec/event/summary.h"
 
 namespace ph::event {
@@ -136,16 +134,6 @@ bool has_line_table(ByteView encoded) {
 
 bool has_message_details(ByteView encoded) {
   return !encoded.empty() && static_cast<uint8_t>(encoded.front()) >> 4 == kDetailsVersion;
-}
-
-Block without_details(Block block) {
-  if (is_retained_state(block)) {
-    block.topic = kPassedOver;
-    block.properties.clear();
-  }
-  block.stamp = {};
-  block.published = {};
-  return block;
 }
 
 void encode_header(const Block& b, std::string& out) {

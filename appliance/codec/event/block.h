@@ -95,10 +95,10 @@ struct Block {
   bool retain = false;
   uint64_t expiry_seconds_plus_one = 0;
   std::string properties;
-  RetainedStamp stamp;    // of a retained message. This and the next need the data level 0.4.0
+  RetainedStamp stamp;    // of a retained message
   PublishTime published;  // of a message that is retained or expires
   Slice payload;
-  std::shared_ptr<const LineTable> table;  // of the lines in `payload`, or null. Needs the data level 0.3.0
+  std::shared_ptr<const LineTable> table;  // of the lines in `payload`, or null
 
   /// Returns true if the block has exactly one event, which cannot be cut.
   bool atomic() const { return kind == BlockKind::message || newline_added || truncated || piece || joined || gap; }
@@ -112,9 +112,6 @@ bool has_origin_details(ByteView encoded);
 bool has_line_table(ByteView encoded);
 /// Returns true if the encoded block has version 4.
 bool has_message_details(ByteView encoded);
-
-/// Returns the block as a node before data level 0.4.0 can store it.
-Block without_details(Block block);
 
 /// Appends the encoding of all fields before the payload. The payload follows without a length.
 void encode_header(const Block& block, std::string& out);

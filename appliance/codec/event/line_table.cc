@@ -3,9 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "base/hash.h"
 #include "base/result.h"
-#include "codec/event/otlp_hints.h"
 
 namespace ph::event {
 
@@ -125,18 +123,6 @@ std::vector<Block> cut_into_runs(const Block& block) {
     out.push_back(cut(block, block.id.first + table.position(first), block.id.first + table.position(last)));
   }
   return out;
-}
-
-Block without_table(Block block) {
-  const auto table = std::exchange(block.table, nullptr);
-  if (table) mark_otlp_records(block, *table);  // release 0.3.0 sets only the field
-  if (!table || table->positions_are_bytes() || block.atomic()) return block;
-  block.joined = block.events == 1;
-  if (block.joined) return block;
-  // In their own stream, the bytes could cover positions of other events, which a receiver would drop as duplicates.
-  const uint64_t stream = mix_bits(mix_bits(mix_bits(block.id.stream.value) + block.id.first) + block.id.last) | 1;
-  block.id = {block.id.origin, StreamId{stream}, 0, block.payload.size()};
-  return block;
 }
 
 }  // namespace ph::event

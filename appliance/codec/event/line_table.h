@@ -26,7 +26,7 @@ namespace ph::event {
 /// Limits the memory for a table from a peer. A block of limits::kBlockBytesMax cannot have more lines.
 inline constexpr size_t kTableLinesMax = limits::kBlockBytesMax;
 
-/// Limits a table whose positions are not bytes, because each of its lines becomes a block for an older receiver.
+/// Limits a table whose positions are not bytes, because cut_into_runs() makes a block of each line.
 inline constexpr size_t kResizedLinesMax = 4096;
 
 /// Appends a field to an encoded set, unless its value is empty.
@@ -112,11 +112,7 @@ inline Details details_at(const Block& block, size_t offset) {
   return block.table ? block.table->details(block.table->line_at_offset(offset)) : Details{};
 }
 
-/// Cuts a block with a table into parts that keep the ids of their events in without_table(): runs of lines whose
-/// positions are bytes, and each other line alone.
+/// Cuts a block with a table into runs of lines whose positions are bytes, and each other line alone.
 std::vector<Block> cut_into_runs(const Block& block);
-/// Returns the block for releases before 0.3.0, without times and fields. Its events get new ids if cut_into_runs()
-/// would cut it.
-Block without_table(Block block);
 
 }  // namespace ph::event

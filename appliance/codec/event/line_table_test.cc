@@ -48,23 +48,15 @@ TEST(LineTable, a_damaged_block_is_refused_or_consistent) {
       damaged[at] = static_cast<char>(damaged[at] ^ 1 << bit);
       const auto block = decode(Slice(std::move(damaged)));
       if (!block || !block->table) continue;
-      for (const Block& run : cut_into_runs(*block)) EXPECT_TRUE(decode(Slice(encode(without_table(run)))));
+      for (const Block& run : cut_into_runs(*block)) EXPECT_TRUE(decode(Slice(encode(run))));
     }
   }
 }
 
-TEST(LineTable, runs_keep_their_ids_for_older_releases) {
-  const Block whole = block_with_table();
+TEST(LineTable, runs_end_at_resized_lines) {
   std::vector<uint64_t> ends;
-  for (const Block& run : cut_into_runs(whole)) {
-    const Block old = decode(Slice(encode(without_table(run)))).value();
-    EXPECT_TRUE(!old.table && old.id == run.id);
-    ends.push_back(old.id.last);
-  }
+  for (const Block& run : cut_into_runs(block_with_table())) ends.push_back(decode(Slice(encode(run))).value().id.last);
   EXPECT_EQ(ends, (std::vector<uint64_t>{140, 146, 147}));
-  const Block uncut = decode(Slice(encode(without_table(whole)))).value();
-  EXPECT_EQ(uncut.payload.view(), whole.payload.view());
-  EXPECT_NE(uncut.id.stream, whole.id.stream);
 }
 
 TEST(EventTime, reads_the_usual_forms_and_guesses_nothing) {

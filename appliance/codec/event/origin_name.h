@@ -9,8 +9,9 @@ namespace ph::event {
 
 /// Returns false if the receiver that got the event from its origin knew that node under another name.
 ///
-/// A relay of release 0.3.0 passes on the name that a gateway has written into the block. But it appends a mark with
-/// the name in the gateway's certificate, after any marks that the gateway has made up. So the last mark counts.
+/// In events that a relay has stored under release 0.3.0, the name is the one that the gateway has written. But that
+/// relay has appended a mark with the name in the gateway's certificate, after any marks that the gateway has made up.
+/// So the last mark counts.
 bool fits_origin_mark(const Block& block, std::string_view name);
 
 }  // namespace ph::event

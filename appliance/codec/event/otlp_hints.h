@@ -5,8 +5,8 @@
 //   varint  dropped attributes; 0 for the record, whose line has the number
 //   sized   an OtlpType for each value other than arrays and maps, in the order of the line; empty if all are plain
 //
-// A node below data level 0.3.0 drops all fields. So a block of lines that are all records also has QoS 1 in its flags
-// (block.h). All releases pass these bits on, and treat lines with QoS 0 and 1 alike.
+// Records that were stored below data level 0.3.0 have no fields. Their block has QoS 1 in its flags instead (block.h),
+// which has no other meaning for lines.
 #pragma once
 
 #include <cstdint>
@@ -43,9 +43,9 @@ inline OtlpHints read_otlp_hints(Reader& in) {
   return {in.varint(), in.sized()};
 }
 
-/// Marks the block if each line of `table`, which describes its payload, has the field.
-void mark_otlp_records(Block& block, const LineTable& table);
 /// Returns true if the block has that mark, and whole lines.
-bool has_only_otlp_records(const Block& block);
+inline bool has_only_otlp_records(const Block& block) {
+  return block.kind == BlockKind::lines && block.qos == 1 && !block.piece;
+}
 
 }  // namespace ph::event

@@ -59,7 +59,8 @@ bool returns_from(const Block& block, const NodeId& node) {
   const std::string_view marks = marks_of(block);
   if (marks.empty()) return false;
   if (begins_with_id(marks, NodeMark(node))) return marks.size() > NodeMark::kSize;
-  return block.id.origin == node && find_mark(block, NodeMark(node)) == Marked::no;  // over an older node
+  return block.id.origin == node &&
+         find_mark(block, NodeMark(node)) == Marked::no;  // its first receiver has added no mark
 }
 
 bool entered_at_origin(const Block& block) {
@@ -112,16 +113,6 @@ std::vector<std::string> sites_of(const Block& block) {
   std::vector<std::string> sites = block.hops;
   if (const size_t index = index_of_marks(block)) sites.erase(sites.begin() + static_cast<std::ptrdiff_t>(index));
   return sites;
-}
-
-void hide_site(Block& block, std::string_view site, std::string_view here) {
-  std::vector<std::string>& hops = block.hops;
-  if (hops.empty()) return;
-  hops.erase(std::remove(hops.begin() + 1, hops.end(), site), hops.end());
-  if (hops.front() != site) return;
-  if (site == here && sites_of(block).size() == 1) return hops.clear();  // as those releases send it within a site
-  hops.front().resize(std::min(site.size(), kHopBytesMax - 1));
-  hops.front().push_back('.');
 }
 
 }  // namespace ph::event

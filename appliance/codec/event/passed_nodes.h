@@ -1,7 +1,7 @@
 // The nodes that an event has passed, as evidence that a node has had it (service/events/docs/event_identity.md).
 //
 // The hop list of a block begins with the site of its origin. One later entry is '/', which no site contains, followed
-// by a mark for each node, oldest first. Releases before 0.3.0 take that entry for a site and pass it on.
+// by a mark for each node, oldest first.
 #pragma once
 
 #include <array>
@@ -48,8 +48,5 @@ Result<> add_node(Block& block, const NodeMark& node);
 /// Adds the origin, unless it has a mark, before the event gets another id. Requires a site on the list.
 void keep_origin(Block& block);
 std::vector<std::string> sites_of(const Block& block);
-/// Changes the list so that it does not contain `site`, because a receiver before 0.3.0 drops events with its own
-/// site. `here` is the site of the sender.
-void hide_site(Block& block, std::string_view site, std::string_view here);
 
 }  // namespace ph::event

@@ -64,14 +64,4 @@ TEST(PassedNodes, an_adopted_event_keeps_its_origin) {
   EXPECT_TRUE(has_passed(block, numbered_node(0)));
 }
 
-TEST(PassedNodes, an_older_receiver_does_not_find_its_site) {
-  Block far = passed_through(2), near = passed_through(1);
-  hide_site(far, "site1", "site2");
-  hide_site(far, "site0", "site2");
-  EXPECT_EQ(sites_of(far), std::vector<std::string>{"site0."});
-  EXPECT_TRUE(has_passed(far, numbered_node(1)));
-  hide_site(near, "site0", "site0");
-  EXPECT_TRUE(near.hops.empty());
-}
-
 }  // namespace ph::event

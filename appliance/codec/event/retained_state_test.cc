@@ -4,8 +4,6 @@
 
 #include <string>
 
-#include "codec/event/passed_over.h"
-
 namespace ph::event {
 namespace {
 
@@ -51,15 +49,6 @@ TEST(RetainedState, an_offered_value_is_a_gap_without_events) {
   EXPECT_EQ(value.message.topic, "door/1");
   EXPECT_EQ(value.message.properties, "\x01\x01");
   EXPECT_EQ(value.message.payload.view(), "closed");
-}
-
-TEST(RetainedState, an_older_receiver_gets_a_gap_that_it_does_not_count) {
-  for (const Block& state : {wrap_value({retained_door()}), wrap_summary(retained_door(), "sums")}) {
-    const Block plain = without_details(state);
-    EXPECT_FALSE(has_message_details(encode(plain)));
-    EXPECT_EQ(plain.topic, kPassedOver);
-    EXPECT_TRUE(plain.properties.empty());
-  }
 }
 
 TEST(RetainedState, the_provenance_has_origin_name_and_hops) {

@@ -16,7 +16,7 @@ uint64_t first_shift(const NodeId& origin, StreamId stream) {
   return mix_bits(first_bytes(origin) ^ stream.value) / 2;
 }
 
-/// Inverts first_shift(), which is released: a relay of 0.3.0 derives the same nanoseconds.
+/// Inverts first_shift(), which cannot change: each relay must derive the same nanoseconds.
 StreamId continuing_stream(const NodeId& origin, StreamId stream, uint64_t random) {
   constexpr uint64_t kChoices = UINT64_MAX / 2 / kShiftsOfMillisecond;
   const uint64_t shift = random % kChoices * kShiftsOfMillisecond + first_shift(origin, stream) % kShiftsOfMillisecond;

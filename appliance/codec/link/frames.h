@@ -59,6 +59,9 @@ struct Checkpoint {
   bool operator==(const Checkpoint&) const = default;
 };
 
+/// A sender needs a receiver of release 0.4.0 or later (service/link/handshake.h). It does not test the bits that each
+/// of those sets, but senders of earlier releases do, so a receiver still sends them. `origin`, `line_table` and
+/// `details` can be missing at a receiver of 0.4.0 that is not finalized. A proxy that records frames hides `delta`.
 namespace features {
 inline constexpr uint64_t zstd = 1;              // the node accepts EVENTS with codecs::zstd
 inline constexpr uint64_t strict = 1 << 1;       // EVENTS.attempt, ACK.staged, RESUMED.staged, DECIDE
@@ -131,7 +134,7 @@ struct Resumed {
     std::vector<Span> far;
     std::vector<Reject> rejects;  // not settled yet
     std::vector<Staged> staged;
-    // No lower position waits at this receiver for its far acknowledgement. 0: unknown, as from versions before 0.3.0.
+    // No lower position waits at this receiver for its far acknowledgement. 0: unknown.
     uint64_t far_owed_from = 0;
     Checkpoint checkpoint{};
     std::vector<Span> owed{};  // wait at this receiver for the end of their path
@@ -176,7 +179,7 @@ struct Credit {
   bool operator==(const Credit&) const = default;
 };
 /// Sender: it has events but no credit. `bytes` is the total that it has sent, as in CREDIT. At most one for each
-/// CREDIT, and only to a receiver with features::need.
+/// CREDIT.
 struct Need {
   uint64_t bytes = 0;
   bool operator==(const Need&) const = default;
@@ -230,7 +233,7 @@ struct InterestAsk {
 struct Interest {
   struct Entry {
     std::string filter;  // topic filter; empty: everything, including topics that `#` does not match
-    // marks of the nodes on the path of the filter, without this node; nodes before 0.3.0 add sites
+    // marks of the nodes on the path of the filter, without this node
     std::vector<std::string> via;
     auto operator<=>(const Entry&) const = default;
   };
@@ -273,7 +276,7 @@ struct Compare {
 
 /// Sender: the categories and topics (parking.h) whose events the receiver must reject in this stream, because the
 /// sender moves them to queues of their own (service/link/docs/denied_categories.md). It replaces the previous list of
-/// the stream on this connection. Only for receivers with features::park.
+/// the stream on this connection.
 struct Park {
   static constexpr size_t kCategoriesMax = 256;
   StreamId stream;

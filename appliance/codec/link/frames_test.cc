@@ -44,7 +44,7 @@ std::vector<Frame> all_frames() {
              {{"logs", "fra", {{"dc1", "fra"}}, RouteState::paused, "quota exceeded", 1, 2, 3, 4, 0}, {}}},
       Report{.origin = random.node_id(),
              .name = "gw-18",
-             .state = {{"0.2.0", "arm64", 60, 0, std::nullopt, 9, {{"disk_full", 2, "/var"}}}}},
+             .state = {{"0.4.0", "arm64", 60, 0, std::nullopt, 9, {{"disk_full", 2, "/var"}}}}},
       Report{.origin = random.node_id(), .state = NodeState(), .heartbeat_ms = 90'000},
       Heartbeat{240'000, 5000, 3},
       Channel{9, "body"},
@@ -155,10 +155,10 @@ TEST(LinkFrames, detects_every_flipped_bit) {
 TEST(LinkFrames, refuses_every_truncated_body_with_a_right_crc) {
   for (const Frame& frame : all_frames()) {
     std::string bytes = wire(frame);
-    Frame older = frame;  // a report that ends before its state is one of release 0.1.0
+    Frame older = frame;  // frames may end before their optional members
     if (auto* const report = std::get_if<Report>(&older)) report->state.reset();
-    if (auto* const resumed = std::get_if<Resumed>(&older)) resumed->streams[0].far_owed_from = 0;  // of 0.2.0
-    Frame without_heartbeat = frame;                                                                // of 0.2.0
+    if (auto* const resumed = std::get_if<Resumed>(&older)) resumed->streams[0].far_owed_from = 0;
+    Frame without_heartbeat = frame;
     if (auto* const report = std::get_if<Report>(&without_heartbeat)) report->heartbeat_ms = 0;
     for (size_t n = 12; n < bytes.size(); ++n) {
       std::string bad = bytes.substr(0, n);

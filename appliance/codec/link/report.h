@@ -76,7 +76,7 @@ struct Report {
   uint8_t hops = 0;     // links that the report has passed
   bool down = false;    // the first receiver has lost the origin since
   std::vector<RouteReport> routes;
-  std::optional<NodeState> state;  // release 0.1.0 neither sends it nor passes it on
+  std::optional<NodeState> state;  // nullopt: the frame ends before it
   uint32_t heartbeat_ms = 0;       // the next report may take this long if nothing changes; only with `state`
   bool operator==(const Report&) const = default;
 };
@@ -89,7 +89,7 @@ inline constexpr Duration kHeartbeatMax = 4min;  // mobile networks commonly for
 inline Duration heartbeat_of(uint32_t ms) {
   return std::clamp<Duration>(std::chrono::milliseconds(ms), kReportInterval, kHeartbeatMax);
 }
-/// Returns the time by which the next report of the origin may be later than that of an older release.
+/// Returns the time by which the next report of the origin may be later than kReportInterval.
 inline Duration extra_silence(const Report& report) {
   return heartbeat_of(report.heartbeat_ms) - kReportInterval;
 }

@@ -41,7 +41,7 @@ TEST(ChannelDelay, a_slow_answer_is_doubted_twice) {
   }
 }
 
-TEST(ChannelDelay, a_command_of_an_older_release_keeps_its_life) {
+TEST(ChannelDelay, a_command_without_a_time_keeps_its_life) {
   CommandHead command{.id = 1, .life_ms = 5000};
   EXPECT_TRUE(answered_at_once().subtract(command, Instant(50s)));
   EXPECT_EQ(command.life_ms, 5000U);

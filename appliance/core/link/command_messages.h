@@ -1,6 +1,6 @@
 // The bodies of CHANNEL frames, which carry the commands for one gateway (docs/commands.md). Each is a ChannelMessage
 // in the encoding of codec/peer/fields.h. New members go to the end; a new alternative needs a feature bit, or
-// a member of ChannelState that permits it. An older relay drops such a member.
+// a member of ChannelState that permits it. A relay drops the members that it does not know.
 //
 //   gateway to broker   ChannelOpen, then ChannelTaken, ChannelOutcomes
 //   broker to gateway   ChannelState, ChannelData, ChannelOutcomesTaken
@@ -130,10 +130,9 @@ struct CommandHead {
   std::string properties;  // mqtt::forwarded()
   uint8_t qos = 0;
   bool retain = false;
-  bool has_expiry = false;  // `life_ms` is the message's own expiry, which subscribers see
-  uint64_t life_ms = 0;     // until it is dropped
-  bool waited = false;      // it was published while the gateway was away
-  // A release before 0.4.0 sends none of these.
+  bool has_expiry = false;   // `life_ms` is the message's own expiry, which subscribers see
+  uint64_t life_ms = 0;      // until it is dropped
+  bool waited = false;       // it was published while the gateway was away
   uint64_t age_ms = 0;       // since its PUBLISH
   bool age_unknown = false;  // it is older than that by a downtime of unknown length
   uint64_t sent_ms = 0;      // since the broker's node got ChannelOpen, plus one

@@ -4,7 +4,8 @@
 
 #include "codec/event/block.h"
 #include "codec/event/line_table.h"
-#include "codec/event/passed_nodes.h"
+#include "codec/event/passed_over.h"
+#include "codec/event/retained_state.h"
 
 namespace ph::link {
 namespace {
@@ -78,69 +79,22 @@ std::optional<PackedPart> cut_packed(const Slice& packed, uint64_t batch_first, 
   return part;
 }
 
-std::optional<Slice> without_line_tables(const Slice& packed, uint64_t first, uint64_t last) {
-  if (!any_block(packed, event::has_line_table)) return std::nullopt;
-  std::string out;
-  const auto put = [&out](uint64_t span, ByteView encoded) {
-    put_varint(out, span);
-    put_sized(out, encoded);
-  };
-  for_each_block(packed, first, last, [&put](uint64_t from, uint64_t to, const Slice& bytes) {
-    const auto block = event::decode(bytes);
-    if (!block || !block->table) return put(to - from, bytes.view());
-    // A record of a spool has one position, so it cannot become several blocks.
-    if (to - from != block->id.last - block->id.first)
-      return put(to - from, event::encode(event::without_table(*block)));
-    for (const event::Block& run : event::cut_into_runs(*block))
-      put(run.id.last - run.id.first, event::encode(event::without_table(run)));
-  });
-  return Slice(std::move(out));
-}
-
-std::optional<Slice> without_origin_details(const Slice& packed, uint64_t first, uint64_t last) {
-  if (!any_block(packed, event::has_origin_details)) return std::nullopt;
-  std::string out;
-  out.reserve(packed.size());
-  for_each_block(packed, first, last, [&out](uint64_t from, uint64_t to, const Slice& bytes) {
-    put_varint(out, to - from);
-    auto block = event::decode(bytes);
-    if (!block) return put_sized(out, bytes.view());
-    block->node_name = block->file = {};
-    put_sized(out, event::encode(*block));
-  });
-  return Slice(std::move(out));
-}
-
-std::optional<Slice> without_message_details(const Slice& packed, uint64_t first, uint64_t last) {
+std::optional<Slice> without_retained_state(const Slice& packed, uint64_t first, uint64_t last) {
   if (!any_block(packed, event::has_message_details)) return std::nullopt;
   std::string out;
-  out.reserve(packed.size());
-  for_each_block(packed, first, last, [&out](uint64_t from, uint64_t to, const Slice& bytes) {
-    put_varint(out, to - from);
-    auto block = event::decode(bytes);
-    if (!block) return put_sized(out, bytes.view());
-    put_sized(out, event::encode(event::without_details(std::move(*block))));
-  });
-  return Slice(std::move(out));
-}
-
-std::optional<Slice> with_hidden_site(const Slice& packed, uint64_t first, uint64_t last, ByteView site,
-                                      ByteView here) {
   bool any = false;
-  for_each_block(packed, first, last, [&](uint64_t, uint64_t, const Slice& bytes) {
-    const auto head = event::decode_header(bytes.view());
-    any = any || (head && std::ranges::find(head->hops, site) != head->hops.end());
-  });
-  if (!any) return std::nullopt;
-  std::string out;
   for_each_block(packed, first, last, [&](uint64_t from, uint64_t to, const Slice& bytes) {
     put_varint(out, to - from);
-    auto block = event::decode(bytes);
-    if (!block) return put_sized(out, bytes.view());
-    event::hide_site(*block, site, here);
-    put_sized(out, event::encode(*block));
+    const auto block = event::decode(bytes);
+    if (!block || !event::is_retained_state(*block)) return put_sized(out, bytes.view());
+    any = true;
+    put_sized(out, event::encode({.kind = block->kind,
+                                  .gap = true,
+                                  .category = block->category,
+                                  .id = block->id,
+                                  .topic = std::string(event::kPassedOver)}));
   });
-  return Slice(std::move(out));
+  return any ? std::optional(Slice(std::move(out))) : std::nullopt;
 }
 
 std::optional<uint64_t> cut_point(const Slice& packed, uint64_t first, uint64_t last, size_t bytes) {

@@ -48,17 +48,12 @@ struct PackedPart {
 std::optional<PackedPart> cut_packed(const Slice& packed, uint64_t batch_first, uint64_t batch_last, uint64_t first,
                                      uint64_t last);
 
-/// Returns the batch with blocks of version 1; nullopt if no block has origin details.
-std::optional<Slice> without_origin_details(const Slice& packed, uint64_t first, uint64_t last);
-/// Likewise for a receiver that cannot store line tables. The events lose their times and fields.
-std::optional<Slice> without_line_tables(const Slice& packed, uint64_t first, uint64_t last);
-/// Likewise for a receiver that cannot store the stamps and publish times of messages.
-std::optional<Slice> without_message_details(const Slice& packed, uint64_t first, uint64_t last);
 /// Returns true if `has` is true for a block of the batch.
 bool any_block(const Slice& packed, bool (*has)(ByteView encoded));
 
-/// Returns the batch after event::hide_site(); nullopt if no block has passed `site`.
-std::optional<Slice> with_hidden_site(const Slice& packed, uint64_t first, uint64_t last, ByteView site, ByteView here);
+/// Returns the batch with an empty gap in the place of each block of a comparison of retained values
+/// (codec/event/retained_state.h); nullopt if it has none.
+std::optional<Slice> without_retained_state(const Slice& packed, uint64_t first, uint64_t last);
 
 /// Returns the last position at which the batch can be cut so that the first part has at most `bytes`: between blocks
 /// or at a line end. Returns nullopt if there is none.

@@ -17,11 +17,8 @@ class PauseReasons {
   static constexpr size_t kShown = 3;        // in to_string()
 
   /// Counts a stream. Returns the kept reason, which is valid until the last stream with this reason is removed.
-  /// Release 0.1.0 sends codes such as "disk_full", which become "disk full".
   const std::string* add(std::string_view reason) {
-    std::string text(reason.substr(0, kReasonMax));
-    if (text.find(' ') == text.npos) std::ranges::replace(text, '_', ' ');
-    const auto it = streams_.try_emplace(std::move(text)).first;
+    const auto it = streams_.try_emplace(std::string(reason.substr(0, kReasonMax))).first;
     ++it->second;
     ++total_;
     return &it->first;

@@ -22,11 +22,8 @@ TEST(PauseReasons, show_one_reason_alone_and_several_by_their_frequency) {
   EXPECT_EQ(reasons.to_string(), "");
 }
 
-TEST(PauseReasons, make_codes_of_older_receivers_readable_and_limit_the_text_of_a_peer) {
+TEST(PauseReasons, limit_the_text_of_a_peer) {
   PauseReasons reasons;
-  reasons.add("category_blocked");
-  EXPECT_EQ(reasons.to_string(), "category blocked");
-  reasons.clear();
   reasons.add(std::string(10'000, 'x'));
   EXPECT_EQ(reasons.to_string().size(), PauseReasons::kReasonMax);
   for (int i = 0; i < 10; ++i) reasons.add("reason " + std::to_string(i));

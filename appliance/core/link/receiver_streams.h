@@ -10,7 +10,7 @@
 // Stored per stream under r/ <16 sender> <8 hash of target> <8 stream, big-endian>, value version 1:
 //   u8 version; varint settled; varint highest; RangeSet accepted; RangeSet far;
 //   varint number of rejects, each varint first, varint length, sized reason; varint last use (Unix seconds);
-//   optionally the checkpoint, which older releases ignore: varint end, u32 fingerprint
+//   optionally the checkpoint: varint end, u32 fingerprint
 #pragma once
 
 #include <cstddef>

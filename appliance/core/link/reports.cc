@@ -100,17 +100,6 @@ std::vector<Report> Reports::list(Instant now) const {
   return out;
 }
 
-std::string Reports::frames(const NodeId& receiver, size_t bytes, NodeId& cursor, Instant now) const {
-  std::string others;
-  auto it = entries_.upper_bound(cursor);
-  for (size_t left = entries_.size(); left > 0 && others.size() < bytes; --left, ++it) {
-    if (it == entries_.end()) it = entries_.begin();
-    cursor = it->first;
-    if (it->first != receiver && it->second.sender != receiver) others += encode(it->second.aged(now)).head;
-  }
-  return encode(own_.aged(now)).head + others;
-}
-
 std::optional<Report> Reports::next_changed(const NodeId& receiver, Cursor& cursor, Instant now) const {
   if (cursor.origin.is_zero()) cursor.round = changes_;
   for (auto it = entries_.upper_bound(cursor.origin); it != entries_.end(); ++it) {

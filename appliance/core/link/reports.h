@@ -40,9 +40,6 @@ class Reports {
 
   /// Returns all reports with their present age, that of this node first.
   std::vector<Report> list(Instant now) const;
-  /// Returns REPORT frames for `receiver`: that of this node, and others until there are `bytes` of them. These begin
-  /// after the origin `cursor`, which is advanced, so that all origins take turns.
-  std::string frames(const NodeId& receiver, size_t bytes, NodeId& cursor, Instant now) const;
 
   /// The position of a connection in its round over all origins.
   struct Cursor {

@@ -67,13 +67,12 @@ TEST_F(ReportsTest, a_peer_gains_no_room_with_further_node_ids) {
 
 TEST_F(ReportsTest, origins_take_turns_and_do_not_return_to_their_sender) {
   for (int i = 0; i < 5; ++i) reports_.receive(relay_, {.origin = random_.node_id()}, now_);
-  NodeId cursor;
-  const size_t own = encode(Report{}).size();
-  EXPECT_EQ(reports_.frames(relay_, SIZE_MAX, cursor, now_).size(), own);
-  std::set<std::string> sent;
-  for (int i = 0; i < 12; ++i) sent.insert(reports_.frames(other_, 1, cursor, now_));
+  Reports::Cursor back, onward;
+  EXPECT_FALSE(reports_.next_changed(relay_, back, now_));
+  std::set<NodeId> sent;
+  for (int i = 0; i < 5; ++i) sent.insert(reports_.next_changed(other_, onward, now_).value().origin);
   EXPECT_EQ(sent.size(), 5u);
-  for (const std::string& frames : sent) EXPECT_EQ(frames.size(), 2 * own);
+  EXPECT_FALSE(reports_.next_changed(other_, onward, now_));
 }
 
 }  // namespace

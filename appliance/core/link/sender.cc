@@ -114,7 +114,7 @@ class SenderCore final : public Sender {
   SenderSchedule schedule_{state_, partitions_};
   SenderWindow window_{state_, partitions_, parking_, range_owners_, schedule_};
   SenderFlow flow_{state_, parking_, schedule_, window_};
-  SenderDispatch dispatch_{state_, partitions_, range_owners_, schedule_, window_, flow_};
+  SenderDispatch dispatch_{state_, partitions_, parking_, range_owners_, schedule_, window_, flow_};
   SenderConnections connections_{state_, partitions_, parking_, range_owners_, schedule_, window_};
   bool started_ = false;
 };

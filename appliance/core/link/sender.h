@@ -30,6 +30,7 @@
 // - Strict (sender_strict.h): receivers only stage batches. One owner of each range is recorded durably (Own, owned())
 //   before this receiver alone publishes it. Staged batches of a lost receiver therefore go elsewhere at once, but the
 //   sender waits for owners.
+// - No event loses a detail on a link. A stream waits for a receiver that can store its next batch whole.
 // - A batch is cut to the credit of its receiver. Only blocks that cannot be cut may exceed it.
 // - Balancing: smooth weighted round robin over the receivers that have answered RESUME, have credit and have room in
 //   their window.
@@ -56,7 +57,7 @@ namespace ph::link {
 using ReceiverIndex = size_t;  // a connection, see SenderOptions::connections
 using SourceIndex = size_t;
 
-/// Compression of EVENTS for receivers that support it. automatic: while that costs little CPU time, or the link is
+/// Compression of EVENTS. automatic: while that costs little CPU time, or the link is
 /// slower than compression.
 enum class Compress : uint8_t { none, zstd, automatic };
 
@@ -93,7 +94,6 @@ struct SenderOptions {
   bool strict_before = false;
   /// Maximum time to wait for an unreachable owner. Its ranges then go elsewhere, counted as rerouted.
   Duration strict_give_up = Duration::max();
-  std::string site{};                  // of this node
   std::vector<uint32_t> priorities{};  // by source; missing ones are 0 (docs/priority.md)
 };
 
@@ -226,6 +226,9 @@ using SenderEffect =
 
 enum class ReceiverState : uint8_t { idle, connecting, resuming, ready };
 
+/// The pause reason of a stream whose next events the receiver could not store whole.
+inline constexpr const char* kNotFinalized = "its upgrade is not finalized";
+
 struct ReceiverStatus {
   std::string address;
   ReceiverState state = ReceiverState::idle;
@@ -249,8 +252,10 @@ struct ReceiverStatus {
       PH_METRIC(owned_batches, {"upstream_owned_batches", "Batches that only this receiver may publish."}),
       PH_METRIC(connects, {"upstream_connects_total", "Attempts to connect."}),
       PH_METRIC(failures, {"upstream_failures_total", "Failed or lost connections."}),
-      PH_METRIC(stripped_batches, {"upstream_stripped_batches_total",
-                                   "Batches sent without origin details, because the receiver does not store them."}),
+      PH_METRIC(stripped_batches,
+                {"upstream_stripped_batches_total",
+                 "Batches sent without their comparison of retained values, because the receiver is not "
+                 "finalized."}),
   };
 };
 static_assert(all_declared<ReceiverStatus>(offsetof(ReceiverStatus, held_streams)));

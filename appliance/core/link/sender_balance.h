@@ -8,6 +8,7 @@
 #include "core/link/sender_affinity.h"
 #include "core/link/sender_hash.h"
 #include "core/link/sender_pace.h"
+#include "core/link/sender_parking.h"
 #include "core/link/sender_schedule.h"
 #include "core/link/sender_state.h"
 #include "core/link/sender_strict.h"
@@ -17,10 +18,11 @@ namespace ph::link {
 
 class SenderDispatch {
  public:
-  SenderDispatch(SenderState& state, SenderPartitions& partitions, SenderRangeOwners& range_owners,
-                 SenderSchedule& schedule, SenderWindow& window, SenderFlow& flow)
+  SenderDispatch(SenderState& state, SenderPartitions& partitions, SenderParking& parking,
+                 SenderRangeOwners& range_owners, SenderSchedule& schedule, SenderWindow& window, SenderFlow& flow)
       : state_(state),
         partitions_(partitions),
+        parking_(parking),
         range_owners_(range_owners),
         schedule_(schedule),
         window_(window),
@@ -50,6 +52,7 @@ class SenderDispatch {
 
   SenderState& state_;
   SenderPartitions& partitions_;
+  SenderParking& parking_;
   SenderRangeOwners& range_owners_;
   SenderSchedule& schedule_;
   SenderWindow& window_;

@@ -20,11 +20,10 @@ struct Credited : test::SenderScript {
     o.frame_min = frame_min;
     return o;
   }
-  void connect(size_t r, uint64_t features = features::need) {
+  void connect(size_t r) {
     take();
     Hello hello;
     hello.node.raw[0] = static_cast<unsigned char>(r + 1);
-    hello.features = features;
     sender().connected(r, hello, now());
     answer_nothing(r);
   }
@@ -126,14 +125,13 @@ TEST(SenderCredit, what_cannot_be_cut_goes_over_it_once) {
   EXPECT_EQ(s.seen().events.size(), 1u);
 }
 
-TEST(SenderCredit, need_is_said_once_for_each_credit_and_only_to_who_knows_it) {
-  Credited s(Credited::options(2, 50));
+TEST(SenderCredit, need_is_said_once_for_each_credit) {
+  Credited s(Credited::options(1, 50));
   s.connect(0);
-  s.connect(1, 0);
   s.seen();
   s.offer(1, 0, 30);
   auto seen = s.seen();
-  EXPECT_EQ(seen.needs, 1u) << "r1 does not know it";
+  EXPECT_EQ(seen.needs, 1u);
   EXPECT_EQ(seen.need, 0u);
   s.offer(1, 30, 60);
   EXPECT_EQ(s.seen().needs, 0u);

@@ -51,7 +51,7 @@ bool SenderFlow::is_trickle(size_t bytes) {
 
 /// Returns the compressed bytes of the batch; empty: send it uncompressed.
 Slice SenderFlow::compressed(const OutboundBatch& b, const Slice& packed, SenderPeer& peer, bool trickle) {
-  if (state_.options.compress == Compress::none || !(peer.hello.features & features::zstd)) return {};
+  if (state_.options.compress == Compress::none) return {};
   if (state_.options.compress == Compress::automatic && !trickle) {
     // Compress only if the link is the bottleneck: it is slow, and batches are waiting for it.
     if (peer.in_flight_bytes == b.size || peer.pace.rate() >= kWorthCompressing) return {};
@@ -104,7 +104,7 @@ void SenderFlow::cut_to_fit(OutboundBatch& b, ReceiverIndex r) {
 
 void SenderFlow::send_need(ReceiverIndex r) {
   SenderPeer& peer = state_.peers[r];
-  if (!(peer.hello.features & features::need) || std::exchange(peer.need_sent, true)) return;
+  if (std::exchange(peer.need_sent, true)) return;
   state_.send(r, Need{peer.sent});
 }
 

@@ -12,7 +12,6 @@ void SenderParking::add_hold(ReceiverIndex r, SenderQueue& s, const std::string&
   state_.peers[r].held.remove(use.held);
   use.held = state_.peers[r].held.add(reason);
   state_.peers[r].has_held = true;
-  ++use.hold_epoch;
   held_streams_.insert(s.id);
   look_at_parking(s);
 }

@@ -44,7 +44,7 @@ void SenderConnections::greet(ReceiverIndex receiver, const Hello& hello) {
   SenderPeer& peer = state_.peers[receiver];
   peer.reached = true;
   if (state_.options.strict && !(hello.features & features::strict)) {
-    return drop(receiver, "the receiver cannot stage: dedup = \"strict\" needs a newer one");
+    return drop(receiver, "the receiver cannot stage, which dedup = \"strict\" needs");
   }
   peer.state = ReceiverState::resuming;
   peer.reached = true;
@@ -194,6 +194,7 @@ void SenderConnections::on_hold(ReceiverIndex r, const Hold& hold) {
   SenderQueue* s = state_.find(hold.stream);
   if (!s) return;
   parking_.add_hold(r, *s, hold.reason);
+  ++s->use[r].hold_epoch;
   ++s->use[r].vain_holds;
   s->use[r].probing = false;
   schedule_.activate(*s);

@@ -76,7 +76,7 @@ struct ReceiverProgress {
   enum class State : uint8_t { unused, requested, durable } state = State::unused;
   bool unasked = false;               // used by an earlier run, without a RESUMED yet
   bool asked = false;                 // in a RESUME on this connection, without a response yet
-  const std::string* held = nullptr;  // reason of the HOLD on this connection; null: not held
+  const std::string* held = nullptr;  // reason of the hold on this connection; null: not held
   uint32_t hold_epoch = 0;            // number of HOLDs on this connection
   uint64_t uncertain = 0;             // batches with this receiver among `maybe`
   uint64_t sent_below = 0;            // end of the positions that this run sent to it
@@ -170,7 +170,7 @@ struct SenderPeer {  // Large class: the record of a receiver
   uint64_t sent = 0;       // like credit: with uncompressed sizes
   uint64_t allowance = 0;  // unprocessed bytes that the latest CREDIT allows
   Hello hello;
-  uint64_t stripped = 0;                         // batches that it got without origin details
+  uint64_t stripped = 0;                         // batches that it got without their retained state
   bool need_sent = false;                        // NEED was sent since the latest CREDIT
   std::map<uint64_t, OutboundBatch*> in_flight;  // in the order of sending
   size_t in_flight_bytes = 0;

@@ -46,7 +46,7 @@ TEST(Sender, waits_only_for_the_far_acknowledgements_that_a_receiver_owes) {
   EXPECT_TRUE(has(effects(50, 50), "stream 1 far 50\n"));
   EXPECT_TRUE(has(effects(50, 30), "stream 1 far 30\n"));
   EXPECT_TRUE(has(effects(40, 50), "stream 1 far 40\n")) << "a restored disk";
-  EXPECT_FALSE(has(effects(50, 0), "stream 1 far")) << "an older receiver";
+  EXPECT_FALSE(has(effects(50, 0), "stream 1 far")) << "a receiver that does not know what it owes";
 }
 
 }  // namespace

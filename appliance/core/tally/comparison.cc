@@ -477,7 +477,7 @@ class Comparison {
 Row without_tally(std::span<const View* const> views) {
   Row row;
   row.flow = views.front()->flow;
-  row.reason = "no tally yet; a release before 0.3.0 sends none, and none follows an event into another category";
+  row.reason = "no tally yet; none follows an event into another category";
   for (const View* view : views) {
     add_stored(row, *view);
     row.arrived += view->bounds.adopted;

@@ -106,7 +106,7 @@ class CoverageSearch {
       if (!is_configured(r) || (r.state == Receiver::State::unreached && depth == 0)) continue;
       if (!followed.insert(r.node).second) continue;
       if (r.state == Receiver::State::older)
-        out.gap = r.name + " runs a release before 0.3.0, which does not count";
+        out.gap = r.name + " does not count events";
       else if (r.state == Receiver::State::twin)
         out.gap = "two receivers of " + hop.name + " have the node id of " + r.name + ": was a data_dir copied?";
       else if (view)
@@ -188,7 +188,7 @@ class CoverageSearch {
     for (const Receiver& r : receivers_of(*step.hop)) {
       if (r.state == Receiver::State::upgraded) {
         bounds.untraced = std::max(bounds.untraced, untraced);
-        if (to.untraced.empty()) to.untraced = r.name + " ran a release before 0.3.0, which does not count";
+        if (to.untraced.empty()) to.untraced = r.name + " did not count events for some time";
         continue;
       }
       if (view_of(r) && to.has(*view_of(r))) continue;

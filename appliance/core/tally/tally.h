@@ -69,7 +69,7 @@ struct Receiver {
   enum class State : uint8_t {
     current,
     unreached,  // `name` is its address
-    older,      // its release has no tallies
+    older,      // its HELLO has no feature `tally`
     former,     // the upstream sends there no more
     upgraded,   // it got events that one side did not count
     twin,       // another process has answered with its id at another address

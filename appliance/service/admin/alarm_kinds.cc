@@ -124,7 +124,7 @@ constexpr AlarmKind kAlarmKinds[] = {
      "Check the node that the alarm names, and its links."},
     {"commands_refused", Severity::error, "A filter of [[upstream.subscribe]] gets no commands over its link.",
      "Set receiver.peer.commands or receiver.peer.relay_commands at the node that the alarm names, or remove the "
-     "filter. Each node on the way needs TLS and version 0.3.0."},
+     "filter. Each node on the way needs TLS."},
     {"commands_split", Severity::warning,
      "Within the last day, commands came from two datacenters that are no cluster. Each failover drops those that "
      "wait.",
@@ -375,6 +375,10 @@ constexpr AlarmKind kAlarmKinds[] = {
     {"quota_used_up", Severity::error,
      "The received files have reached their quota. New events wait at their senders, or become dead letters.",
      "Let the consumers delete chunks, raise the quota, or set receiver.retain_size."},
+    {"receiver_not_finalized", Severity::error,
+     "A receiver of release 0.4.0 has a lower data level, and would lose the time, fields or origin of some events. "
+     "These and the later events of their queue wait, or go to another receiver.",
+     "Run `posthouse upgrade finalize` on that receiver."},
     {"receiver_unreachable", Severity::warning, "One receiver of an upstream fails. The others take its events.",
      "Start that receiver, or remove its address from the upstream."},
     {"records_quarantined", Severity::error,

@@ -23,7 +23,6 @@ struct IntakeRoute {
   std::function<bool()> full = [] { return false; };  // spool.max reached and full = "block"
   bool by_category = true;  // targets distinguish categories: an event that arrives in two categories is stored twice
   bool files = false;       // the files sink is a target after the log
-  bool links = false;       // another node is a target
   bool hashes = false;      // a target balances by the key of each line
   std::function<bool()> has_parked = [] { return false; };
   /// Returns true if events of this category, or for MQTT of this topic, have used up the room for parked events.

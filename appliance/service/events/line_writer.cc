@@ -4,7 +4,6 @@
 
 #include "base/limits.h"
 #include "base/stored_records.h"
-#include "codec/event/otlp_hints.h"
 #include "service/events/append_lines.h"
 
 namespace ph::relay {
@@ -58,7 +57,6 @@ event::Block LineWriter::make_block(const Lines& lines, size_t route) {
     block.accepted_at = lines.arrivals.front().at;
   block.node_name = filters_.node_name(route);
   block.payload = lines.text;
-  if (lines.table) event::mark_otlp_records(block, *lines.table);
   if (lines.table && lines.table->has_details()) block.table = lines.table;
   return block;
 }
@@ -114,7 +112,6 @@ void LineWriter::add_letters(const Refused& refused, std::vector<port::DeadLette
                    .node_name = filters_.node_name(index),
                    .payload = lines.text,
                    .table = lines.table};
-  if (lines.table) event::mark_otlp_records(all, *lines.table);
   for (size_t first = 0, last = 0; first < lines.text.size(); first = last) {
     last = first + record_bytes(lines.text.view().substr(first));
     const Slice block(event::encode(event::cut(all, first, last)));

@@ -143,7 +143,7 @@ void CommandQueue::set_filters(std::vector<uint64_t> filters) {
   write({});
 }
 
-/// A broker of release 0.3.0, or one behind such a relay, does not identify itself, so the last one is forgotten.
+/// If the broker does not identify itself, the last one is forgotten.
 void CommandQueue::set_broker(const link::ChannelState& state) {
   const bool named = record_.gateway != 0;
   if (named && state.broker == record_.broker && state.broker_name == record_.broker_name) return;

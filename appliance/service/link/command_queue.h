@@ -81,8 +81,7 @@ class CommandQueue {
     uint64_t last_position = 0;
     std::vector<uint64_t> filters;
     std::vector<uint64_t> ids;  // of the latest commands
-    // Only with marks(). Older releases ignore them.
-    uint64_t gateway = 0;  // fnv1a() of the node's name
+    uint64_t gateway = 0;       // fnv1a() of the node's name
     std::vector<uint64_t> broker{};
     std::string broker_name{};
     PH_FIELDS(version, stream, last_position, filters, ids, peer::kMayEnd, gateway, broker, broker_name)

@@ -40,7 +40,7 @@ void CommandUplink::Channel::send(link::ChannelTaken taken) {
 }
 
 void CommandUplink::Channel::send(link::ChannelOutcomes batch) {
-  PH_ASSERT(uplink_ && takes_outcomes(), "an older receiver would end the link, and a newer one takes one batch");
+  PH_ASSERT(uplink_ && takes_outcomes(), "the receiver has permitted outcomes, and takes one batch");
   has_outcomes_ = true;
   uplink_->connection_.send_copy(channel_frame(id_, std::move(batch)));
 }
@@ -56,7 +56,7 @@ CommandUplink::CommandUplink(CommandSwitch& owner, std::string upstream, const l
   if (!connection.peer().encrypted)
     fault_ = "commands need certificates, and the link to '" + peer_ + "' has no TLS";
   else if (!(peer.features & link::features::commands))
-    fault_ = "the version of '" + peer_ + "' carries no commands: update that node";
+    fault_ = "the node '" + peer_ + "' carries no commands";
   owner_.uplinks_.push_back(this);
   ++owner_.revision_;
   owner_.watchers_.run(upstream_);
@@ -153,8 +153,8 @@ std::string_view CommandSwitch::reported_name(const NodeId& origin) {
   return found == names_.end() ? std::string_view() : found->second;
 }
 
-/// Returns true if the event has crossed no link. An empty hop list alone does not show that: at data level 0.2.0, a
-/// link within one site adds no hop. Events of other members come from the copies of their spools.
+/// Returns true if the event has crossed no link. An empty hop list alone does not show that: an event that was stored
+/// at data level 0.2.0 has no hop for a link within one site. Events of other members come from copies of spools.
 bool CommandSwitch::entered_here(const event::Block& block) const {
   const NodeId& origin = block.id.origin;
   if (!block.hops.empty() || origin.is_zero()) return false;

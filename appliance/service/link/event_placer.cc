@@ -430,10 +430,9 @@ bool EventPlacer::store(const event::Block& block, link::Range at, PlacedEvents&
       PendingFarAcks::put_part(to.name, sequence, placed.entries);
       ++placed.parts;
     };
-    // A link cannot divide a record, which it must do for an older receiver and to balance by a key.
-    const bool by_line = to.hashes && !passed.atomic() && passed.events > 1;
-    if (by_line || (to.links && has_several_runs(passed))) {
-      const std::vector<event::Block> runs = by_line ? event::cut_into_lines(passed) : event::cut_into_runs(passed);
+    // A link cannot divide a record, which it must do to balance by a key.
+    if (to.hashes && !passed.atomic() && passed.events > 1) {
+      const std::vector<event::Block> runs = event::cut_into_lines(passed);
       const bool divisible = whole && is_divisible(block, at);
       for (const event::Block& run : runs) {
         const uint64_t sequence = to.log->append(Slice(event::encode(run)), run.events, run.accepted_at);

@@ -13,9 +13,8 @@ FarCheck::FarCheck(Options options, link::Sender& sender, port::Loop& loop)
       connections_(options_.addresses * options_.connections, Connection{.down_since = loop.now()}),
       timer_(loop.make_timer()) {}
 
-void FarCheck::connected(size_t connection, uint64_t features) {
+void FarCheck::connected(size_t connection) {
   connections_[connection].up = true;
-  connections_[connection].reports_owed = (features & link::features::owed) != 0;
   interval_ = kIntervalMin;
   unclaimed_.empty() ? begin() : ask(connection);
 }
@@ -71,7 +70,6 @@ bool FarCheck::take(size_t connection, const link::Resumed& answer) {
       for (const link::Range& r : positions.within(span.first, span.last))
         sender_.far_reached(reported.stream, r, loop_.now());
     for (const link::Span& span : reported.owed) positions.remove(span.first, span.last);
-    if (!from.reports_owed) positions.forget_below(reported.highest);
   }
   return true;
 }

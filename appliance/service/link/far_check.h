@@ -29,8 +29,8 @@ class FarCheck {
   };
   FarCheck(Options options, link::Sender& sender, port::Loop& loop);
 
-  /// The connection has resumed. `features`: of the receiver's HELLO.
-  void connected(size_t connection, uint64_t features);
+  /// The connection has resumed.
+  void connected(size_t connection);
   void disconnected(size_t connection);
   /// Returns false if the frame answers no request of this object.
   bool take(size_t connection, const link::Resumed& answer);
@@ -38,7 +38,6 @@ class FarCheck {
  private:
   struct Connection {
     bool up = false;
-    bool reports_owed = false;
     bool answered = false;  // in the running check; it stays valid, so a link that keeps breaking prevents none
     size_t unanswered = 0;
     Instant down_since{};

@@ -3,6 +3,7 @@
 
 #include <string>
 
+#include "base/printable.h"
 #include "codec/link/frames.h"
 #include "port/network.h"
 
@@ -22,6 +23,14 @@ inline std::string handshake_fault(const link::Hello& hello, const port::Peer& p
   if (peer.encrypted && hello.name != peer.certificate_name)
     return "node name '" + hello.name + "' is not the certificate's '" + peer.certificate_name + "'";
   return {};
+}
+
+/// Returns the upgrade step if the HELLO is that of a receiver before release 0.4.0; otherwise an empty text. Receivers
+/// have no such check, so that a gateway of any release can ask for its update.
+inline std::string outdated_receiver(const link::Hello& hello) {
+  if (hello.features & link::features::park) return {};
+  return "the receiver '" + printable(hello.name) +
+         "' runs a release before 0.4.0; upgrade it to 0.4.0 and finalize it";
 }
 
 inline void send_frame(port::Connection& connection, link::Encoded&& frame) {

@@ -84,7 +84,7 @@ std::optional<HoldReasons> HoldCheck::denial_in(const link::StreamKey& key, cons
     const bool by_topic = block->kind == event::BlockKind::message && denial != link::Denial::category;
     std::string text =
         link::denial_reason(by_topic ? link::topic_entry(block->category, block->topic) : block->category, *denial);
-    // The hold ends with its session, because the next one may be of an older release, which would wait for ever.
+    // The hold ends with its session, because the next one may be of a sender without PARK, which would wait for ever.
     auto denied = [this, key, held = std::move(*block), weak = std::weak_ptr(client)] {
       const auto session = weak.lock();
       return session && denial_of(key, held, session.get());

@@ -162,7 +162,7 @@ TEST_F(WishesTest, demand_sends_everything_until_all_addresses_have_said_otherwi
   EXPECT_FALSE(remote_interest->matches(0, "news", "zzz"));
   EXPECT_TRUE(remote_interest->matches(0, "another category", "zzz"));
   EXPECT_TRUE(remote_interest->matches(1, "news", "zzz"));
-  remote_interest->connected("next", "b:1", "far", false);  // now an older node without filters
+  remote_interest->connected("next", "b:1", "far", false);  // now a node without filters
   loop.advance(1s);
   EXPECT_TRUE(remote_interest->matches(0, "news", "zzz"));
 }

@@ -32,7 +32,7 @@ class MemberSenders {
     std::vector<std::string> senders;  // sorted
     uint64_t hash = 0;
     bool asked = false;  // a call is open
-    bool serves = true;  // false: it receives no links, or runs an older release
+    bool serves = true;  // false: it receives no links
   };
   std::string answer_to(ByteView request) const;
   void take(const std::string& node, const Result<std::string>& answer);

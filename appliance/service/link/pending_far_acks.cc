@@ -86,7 +86,6 @@ void PendingFarAcks::put(const std::string& route, uint64_t sequence, const link
 }
 
 void PendingFarAcks::put_part(const std::string& route, uint64_t sequence, port::WriteBatch& entries) {
-  // To an older release, this is a position of a stream that does not exist.
   entries.put(far_key(route, sequence), encode_far({.range = {0, 1}, .is_part = true}));
 }
 

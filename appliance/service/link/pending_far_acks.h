@@ -3,7 +3,7 @@
 // by the intake, on the event plane's loop.
 //
 // Store, r/far/<route>/<u64 sequence of the record, big-endian>: 16 sender, u64 target, u64 stream, varint first,
-// varint length. Older releases ignore what may follow: one byte of flags (1: damaged, 2: put_part()), and a varint
+// varint length. Then optionally one byte of flags (1: damaged, 2: put_part()), and a varint
 // with the number of parts before this record.
 // u/lost/<route>: varint losses().
 #pragma once

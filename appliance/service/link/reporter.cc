@@ -39,12 +39,9 @@ uint64_t Reporter::share_of(Budget budget, uint64_t& acked_before) const {
 }
 
 bool Reporter::report(const link::Reports& reports, Budget budget) {
+  if (!heartbeat_) return false;
   const Instant now = loop_.now();
   const uint64_t relayed_max = share_of(budget, acked_at_report_);
-  if (!heartbeat_) {
-    connection_.send_copy(reports.frames(peer_, relayed_max, cursor_.origin, now));
-    return false;
-  }
   reports_ = &reports;
   Numbers numbers = options_.metered ? Numbers::with_heartbeat : Numbers::in_bursts;
   if (std::exchange(sent_bytes_, 0) >= kBusyBytes) numbers = Numbers::always;

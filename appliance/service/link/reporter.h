@@ -64,7 +64,7 @@ class Reporter {
   const bool compress_;
   port::Connection& connection_;
   port::Loop& loop_;
-  std::optional<Duration> heartbeat_;  // nullopt: the receiver expects all reports in each interval
+  std::optional<Duration> heartbeat_;  // nullopt until the HEARTBEAT of the receiver
   const link::Reports* reports_ = nullptr;
   link::ReportSchedule schedule_;
   link::Reports::Cursor cursor_;

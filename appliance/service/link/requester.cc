@@ -60,7 +60,7 @@ Requester::Requester(Options options, port::Loop& loop, port::Network& network)
     : options_(std::move(options)),
       loop_(loop),
       network_(network),
-      for_updates_(options_.receivers.size()),
+      side_links_(options_.receivers.size()),
       preferred_(loop.random().below(options_.receivers.size())) {}
 
 Requester::~Requester() {
@@ -82,8 +82,8 @@ void Requester::send(Request request) {
   const size_t receiver = request.receiver;
   if (request.tls) {
     request.side = std::make_shared<SideLink>(*this, receiver, request.tls);
-  } else if (request.ask.kind == link::Ask::Kind::update) {
-    std::shared_ptr<SideLink>& shared = for_updates_[receiver];
+  } else if (request.ask.kind == link::Ask::Kind::update || options_.lacks_link(receiver)) {
+    std::shared_ptr<SideLink>& shared = side_links_[receiver];
     if (!shared || shared->ended()) shared = std::make_shared<SideLink>(*this, receiver, nullptr);
     request.side = shared;
   } else if (std::string reason = options_.send_on_link(receiver, request.ask); !reason.empty()) {
@@ -95,7 +95,7 @@ void Requester::send(Request request) {
   request.timer->start(request.side && slow_ ? 2 * kTimeout : kTimeout, [this, id] {
     Request late = std::move(open_.extract(id).mapped());
     slow_ = slow_ || (late.side && late.side->opened());
-    if (for_updates_[late.receiver] == late.side) for_updates_[late.receiver].reset();  // the peer may be gone
+    if (side_links_[late.receiver] == late.side) side_links_[late.receiver].reset();  // the peer may be gone
     end_attempt(std::move(late), link::Answer::unavailable("no answer in time"));
   });
   open_.emplace(id, std::move(request));

@@ -24,6 +24,9 @@ class Requester {
     port::ConnectOptions connect;
     /// Sends a frame over the link of events. Returns the reason if that is not possible; empty: the frame is sent.
     std::function<std::string(size_t receiver, const link::Ask& ask)> send_on_link;
+    /// Returns true if this node refuses the receiver for events, because of its release. Requests then use the second
+    /// connection, so the gateway still gets its certificate, and a plan with another receiver or release.
+    std::function<bool(size_t receiver)> lacks_link = [](size_t) { return false; };
   };
   Requester(Options options, port::Loop& loop, port::Network& network);
   /// Open requests end as `unavailable`.
@@ -60,8 +63,8 @@ class Requester {
   port::Loop& loop_;
   port::Network& network_;
   std::map<uint64_t, Request> open_;
-  std::vector<std::shared_ptr<SideLink>> for_updates_;  // by receiver, which closes an idle one
-  bool slow_ = false;                                   // a side link has opened, but its answer was late
+  std::vector<std::shared_ptr<SideLink>> side_links_;  // by receiver, which closes an idle one
+  bool slow_ = false;                                  // a side link has opened, but its answer was late
   uint64_t last_id_ = 0;
   size_t preferred_;
 };

@@ -34,9 +34,9 @@ std::optional<Age> SenderClock::age_on_arrival(const event::Block& block) const 
   const Age age = age_of(block, sender_ ? &*sender_ : nullptr, now, sender_wall);
   if (block.published.clock != 0) return age;
   if (block.gap || block.expiry_seconds_plus_one == 0) return std::nullopt;
-  // A release before 0.4.0 gives only the wall time of the origin. If the sender is the origin, the time in its HELLO
-  // is from the same clock, but that clock may have been corrected since. If it is a relay, its clock may be the wrong
-  // one. So the smaller age counts.
+  // Without a publish time, there is only the wall time of the origin. If the sender is the origin, the time in its
+  // HELLO is from the same clock, but that clock may have been corrected since. If it is a relay, its clock may be the
+  // wrong one. So the smaller age counts.
   return Age{std::min(age.time, age_of(block, nullptr, now, loop_.wall_now()).time)};
 }
 

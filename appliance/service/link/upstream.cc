@@ -8,6 +8,7 @@
 #include "base/limits.h"
 #include "base/log.h"
 #include "codec/link/clock_frame.h"
+#include "codec/link/parking.h"
 #include "service/events/loop_stop.h"
 #include "service/link/command_inbox.h"
 #include "service/link/handshake.h"
@@ -77,8 +78,10 @@ class Upstream::Link : public port::ConnectionHandler {
   }
   const event::NodeMark& peer() const { return peer_; }
   const std::string& peer_name() const { return peer_name_; }
+  /// Returns true if the latest HELLO was refused, because the release of the receiver is too old.
+  bool outdated() const { return outdated_; }
   /// Returns true if the peer can send its subscription filters.
-  bool supports_interest() const { return connection_ && hello_received_ && supports_interest_; }
+  bool supports_interest() const { return connection_ && hello_received_ && (features_ & link::features::interest); }
   void ask_interest() {
     const std::set<std::string>& asks = up_.options_.asks;
     send(link::encode(link::InterestAsk{{asks.begin(), asks.end()}}));
@@ -99,7 +102,7 @@ class Upstream::Link : public port::ConnectionHandler {
     return true;
   }
   void park(const link::Park& list) {
-    if (hello_received_ && (features_ & link::features::park)) send(link::encode(list));
+    if (hello_received_) send(link::encode(list));
   }
   void send_tallies(Reporter::Budget budget, bool held) {
     if (reporter_) reporter_->send_tallies(*up_.options_.tallies, address(), budget, held);
@@ -110,7 +113,6 @@ class Upstream::Link : public port::ConnectionHandler {
   /// Returns the reason if the connection cannot carry the request.
   std::string request(const link::Ask& ask) {
     if (!connection_ || !hello_received_) return logged_.empty() ? "not connected" : logged_;
-    if (!(features_ & link::features::ask)) return "the version of the receiver has no fleet management";
     if (connection_->unsent_bytes() > up_.options_.window_bytes + limits::kFrameMax)
       return "the receiver does not read";
     send(link::encode(ask));
@@ -186,6 +188,10 @@ class Upstream::Link : public port::ConnectionHandler {
         send(link::encode(link::Refuse{reason}));
         return refused(reason);
       }
+      std::string step = outdated_receiver(*hello);
+      outdated_ = !step.empty();
+      // Not refused(), which would also pause the connections for requests of the fleet.
+      if (outdated_) return fail(std::move(step));
       hello_received_ = true;
       peer_name_ = hello->name;
       peer_site_ = hello->site;
@@ -193,14 +199,10 @@ class Upstream::Link : public port::ConnectionHandler {
       features_ = hello->features;
       reporter_.emplace(Reporter::Options{up_.options_.schedule.metered, up_.options_.compress != link::Compress::none},
                         *hello, *connection_, up_.loop_);
-      // A receiver of an older release expects a new report of each origin in each interval.
-      if ((features_ & link::features::report) && !(features_ & link::features::heartbeat))
-        relay_limit_ = {link::kReportInterval};
-      supports_interest_ = hello->features & link::features::interest;
       if (up_.options_.tallies) up_.options_.tallies->connected(address(), *hello);
       if (up_.options_.remote_interest)
         up_.options_.remote_interest->connected(up_.options_.name, address(), std::string(peer_.text()),
-                                                supports_interest_);
+                                                supports_interest());
       handshake_->cancel();
       log_info("upstream_connected", {{"upstream", up_.options_.name},
                                       {"address", up_.address(index_).endpoint.to_string()},
@@ -262,7 +264,7 @@ class Upstream::Link : public port::ConnectionHandler {
     if (up_.sender_->state(index_) != link::ReceiverState::ready) return;
     if (ids) ids_serial_ = ids->serial();
     for (port::EventSource* source : up_.sources_) source->answered(address());
-    up_.far_check_->connected(index_, features_);
+    up_.far_check_->connected(index_);
   }
 
   void on_heartbeat(const link::Heartbeat& most) {
@@ -332,12 +334,12 @@ class Upstream::Link : public port::ConnectionHandler {
   std::unique_ptr<port::Timer> handshake_;
   bool opened_ = false;
   bool hello_received_ = false;
+  bool outdated_ = false;
   std::string peer_name_;
   std::string peer_site_;
   event::NodeMark peer_;
   uint64_t features_ = 0;
-  uint64_t ids_serial_ = 0;  // of RenewedIds, when the receiver last resumed
-  bool supports_interest_ = false;
+  uint64_t ids_serial_ = 0;                // of RenewedIds, when the receiver last resumed
   std::optional<Reporter> reporter_;       // from HELLO to the end of the connection
   std::optional<CommandUplink> commands_;  // likewise
   std::optional<Duration> heartbeat_max_;  // of the receiver
@@ -383,7 +385,6 @@ Upstream::Upstream(UpstreamOptions options, port::Loop& loop, port::Network& net
   sender.strict = options_.range_owners != nullptr;
   sender.strict_before = options_.range_owners && options_.range_owners->strict_before();
   sender.strict_give_up = options_.strict_give_up;
-  sender.site = options_.site;
   sender_ = link::Sender::make(std::move(sender), loop_.random());
   for (size_t i = 0; i < options_.addresses.size() * options_.connections; ++i)
     links_.push_back(std::make_unique<Link>(*this, i));
@@ -681,6 +682,7 @@ Requester& Upstream::requester() {
       if (reason = links_[i]->request(ask); reason.empty()) break;
     return reason;
   };
+  options.lacks_link = [this](size_t place) { return links_[place * options_.connections]->outdated(); };
   requester_ = std::make_unique<Requester>(std::move(options), loop_, network_);
   return *requester_;
 }
@@ -773,6 +775,10 @@ void Upstream::add_conditions(const UpstreamStatus& now, Conditions& to) const {
   for (const link::ReceiverStatus& r : now.receivers)
     if (r.state == link::ReceiverState::ready && link::names_denial(r.pause_reason))
       to.push_back({"upstream_refuses", about, r.address + ": " + r.pause_reason});
+  for (const link::ReceiverStatus& r : now.receivers)
+    if (r.pause_reason.contains(link::kNotFinalized))
+      to.push_back({"receiver_not_finalized", about + ", receiver " + r.address,
+                    "it cannot store all details of some events; run `posthouse upgrade finalize` there"});
   if (now.renewed)
     to.push_back(
         {"stream_renewed", about,
