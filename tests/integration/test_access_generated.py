@@ -149,7 +149,7 @@ def reload(world):
 
 def restart(world):
     node = world.rng.choice(world.members)
-    node.kill() if world.rng.random() < 0.5 else node.stop()
+    node.kill(mid_flight=True) if world.rng.random() < 0.5 else node.stop()
     node.start()
     if len(world.members) > 1:
         world.cluster.wait_members()
@@ -170,7 +170,7 @@ def fail_over(world):
     """The remaining nodes are probed while one is down."""
     if len(world.members) > 1:
         node = world.rng.choice(world.members)
-        node.kill()
+        node.kill(mid_flight=True)
         assert world.rights() <= world.allowed
         node.start()
         world.cluster.wait_members()
