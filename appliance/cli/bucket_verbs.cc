@@ -9,6 +9,7 @@
 #include "base/log.h"
 #include "cli/bucket_store.h"
 #include "cli/ssh.h"
+#include "core/settings/filters.h"
 #include "daemon/replay_node.h"
 #include "host/bucket/consumer_record.h"
 #include "service/admin/json_text.h"
@@ -52,21 +53,29 @@ Result<std::unique_ptr<ReplayNode>> open_replay_node(const EventsReadOptions& o,
   if (upstream == from.all.upstreams.end())
     return fail(store_errors::invalid, "--to: the configuration has no upstream " + name);
   std::optional<settings::Target> target;
-  for (const settings::Route& one : from.all.routes) {
+  const std::vector<settings::Route>& routes = from.all.routes;
+  size_t chosen = 0;
+  for (size_t i = 0; i < routes.size(); ++i) {
+    const settings::Route& one = routes[i];
     const auto found = std::ranges::find(one.to, name, &settings::Target::name);
     if (found == one.to.end() || (!route.empty() && one.name != route)) continue;
     if (target && *target != *found)
       return fail(store_errors::invalid, "the routes to " + name + " differ; choose one with --route");
+    if (!target || settings::is_better_replay_route(routes, i, chosen, o.category)) chosen = i;
     target = *found;
   }
   if (!target && !route.empty()) return fail(store_errors::invalid, "no route " + route + " has the target " + name);
   log_configure(LogLevel::off, false);
-  return ReplayNode::open(from.all, *upstream, target.value_or(settings::Target{.text = name}));
+  auto gate =
+      target ? intake::BlockGate::make(routes[chosen].filters, settings::drops_all_events(from.all, routes[chosen]))
+             : nullptr;
+  return ReplayNode::open(from.all, *upstream, target.value_or(settings::Target{.text = name}), std::move(gate));
 }
 
 struct ReplayProgress {
   std::string position;
   uint64_t events = 0;
+  uint64_t filtered = 0;
 };
 
 Result<> replay_batches(const EventsReadOptions& o, ReplayNode& node, LossReport& losses, ReplayProgress& delivered) {
@@ -92,7 +101,7 @@ Result<> replay_batches(const EventsReadOptions& o, ReplayNode& node, LossReport
     for (bytes = 0; outcome && !last && bytes < consumers::kReplayBacklogMax;)
       if (const Result<> read = store->read({.after = queued.position, .one_batch = true}, take); !read) outcome = read;
     PH_TRY(node.drain());
-    delivered = queued;
+    delivered = {queued.position, queued.events - node.filtered(), node.filtered()};
   }
   return outcome;
 }
@@ -127,13 +136,15 @@ int replay_from_bucket(const EventsReadOptions& o, const std::string& target, co
   LossReport losses;
   ReplayProgress delivered;
   const Result<> outcome = replay_batches(o, **node, losses, delivered);
-  const std::string done = counted(delivered.events, "event") + " delivered to " + target;
+  std::string done = counted(delivered.events, "event") + " delivered to " + target;
+  if (delivered.filtered > 0) done += ", " + std::to_string(delivered.filtered) + " dropped by filters";
   if (!outcome) {
     if (delivered.events > 0) fmt::print(stderr, "posthouse: {}; continue with --after {}\n", done, delivered.position);
     return report_store_error(o, nullptr, outcome.error());
   }
-  print_done(o, admin::json_text(boost::json::object{{"position", delivered.position}, {"events", delivered.events}}),
-             done);
+  boost::json::object document{{"position", delivered.position}, {"events", delivered.events}};
+  if (delivered.filtered > 0) document["filtered"] = delivered.filtered;
+  print_done(o, admin::json_text(document), done);
   return losses.exit_code();
 }
 

@@ -10,6 +10,7 @@
 #include "cli/cli.h"
 #include "cli/node.h"
 #include "cli/verbs.h"
+#include "core/settings/filters.h"
 #include "io/api_client.h"
 #include "io/disk_queue.h"
 #include "io/level_store.h"
@@ -85,9 +86,13 @@ class StoppedNode {
   Result<admin::DeadLetterService::Done> perform(admin::DeadLetterService::Action action,
                                                  admin::DeadLetterService::Choice choice) {
     dead_letter::DeadLetterFiles letters(data_ + "/dead-letters", files_);
+    std::map<std::string, std::unique_ptr<intake::BlockGate>> gates;
+    for (const settings::Route& route : settings_.routes)
+      gates[route.name] = intake::BlockGate::make(route.filters, settings::drops_all_events(settings_, route));
     admin::DeadLetterService service(
         {loop_, *disk_, files_, *store_, *committer_, letters, data_ + "/dead-letters",
-         [this](const std::string& route, const std::string& target) { return log_of(route, target); }});
+         [this](const std::string& route, const std::string& target) { return log_of(route, target); },
+         [&gates](const std::string& route) { return gates[route].get(); }});
     std::optional<Result<admin::DeadLetterService::Done>> outcome;
     service.perform(action, std::move(choice),
                     [&](const Result<admin::DeadLetterService::Done>& done) { outcome = done; });

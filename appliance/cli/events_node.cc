@@ -160,7 +160,9 @@ class NodeStore final : public EventStore {
                });
     const int code = whole ? losses.exit_code() : report_store_error(o_, this, whole.error());
     if (!gaps.empty()) progress["gaps"] = std::move(gaps);
-    const std::string done = counted(number_field(progress, "events"), "event") + " queued for " + target;
+    std::string done = counted(number_field(progress, "events"), "event") + " queued for " + target;
+    if (const uint64_t filtered = number_field(progress, "filtered"))
+      done += ", " + std::to_string(filtered) + " dropped by filters";
     if (whole) print_done(o_, admin::json_text(progress), done);
     if (const std::string position = text_field(progress, "position"); !whole && !position.empty())
       fmt::print(stderr, "posthouse: {}; continue with --after {}\n", printable(done), printable(position));

@@ -7,6 +7,7 @@
 #include <array>
 #include <cerrno>
 
+#include "core/settings/filters.h"
 #include "service/consumers/chunks_api.h"
 #include "service/consumers/cluster_store.h"
 #include "service/consumers/consumers_api.h"
@@ -68,7 +69,7 @@ ConsumerApi::ConsumerApi(const node::Ports& ports, const node::Assembly& assembl
   consumers::add_chunk_routes(router, parts_->context, parts_->streams);
   consumers::add_replay_route(
       router, parts_->context, parts_->streams,
-      {assembly.storage().committer(), [this](const consumers::ReplayTarget& to) { return replay_log(to); }});
+      {assembly.storage().committer(), [this](const consumers::ReplayTarget& to) { return replay_queue(to); }});
 }
 
 ConsumerApi::~ConsumerApi() = default;
@@ -101,23 +102,26 @@ http::Caller ConsumerApi::identify(const http::Request& request, const port::Pee
   return {};
 }
 
-Result<spool::SegmentLog*> ConsumerApi::replay_log(const consumers::ReplayTarget& to) const {
+Result<consumers::ReplayQueue> ConsumerApi::replay_queue(const consumers::ReplayTarget& to) const {
   if (to.target == "files") return fail(consumers::errors::bad_request, "the files of this node have these events");
   const node::EventPlane& events = assembly_.events();
-  if (events.changing()) return nullptr;
+  if (events.changing()) return consumers::ReplayQueue{};
   const std::vector<settings::Route>& routes = events.settings().routes;
   const node::RetryQueue* queue = nullptr;
+  size_t route = 0;
   for (size_t i = 0; i < routes.size(); ++i) {
     if (!to.route.empty() && routes[i].name != to.route) continue;
     const node::RetryQueue* const own = events.queues().retry_queue(routes[i].name, to.target);
-    if (own && (!queue || events.routes().of_category(to.category) == i)) queue = own;
+    if (!own || (queue && !settings::is_better_replay_route(routes, i, route, to.category))) continue;
+    queue = own;
+    route = i;
   }
   if (!queue)
     return fail(chunk::consumer_errors::not_found,
                 (to.route.empty() ? "no route" : "no route " + to.route) + " has the target " + to.target);
   const bool room = queue->source->counters().queued_bytes < consumers::kReplayBacklogMax &&
                     assembly_.storage().data_reserve().room();
-  return room ? queue->log.get() : nullptr;
+  return consumers::ReplayQueue{room ? queue->log.get() : nullptr, events.filters()->gate_of(route)};
 }
 
 }  // namespace ph

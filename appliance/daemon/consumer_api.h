@@ -14,8 +14,9 @@
 #include "service/http/server.h"
 
 namespace ph::consumers {
+struct ReplayQueue;
 struct ReplayTarget;
-}
+}  // namespace ph::consumers
 
 namespace ph {
 
@@ -34,7 +35,7 @@ class ConsumerApi {
   struct Parts;
 
   http::Caller identify(const http::Request& request, const port::Peer& peer) const;
-  Result<spool::SegmentLog*> replay_log(const consumers::ReplayTarget& to) const;
+  Result<consumers::ReplayQueue> replay_queue(const consumers::ReplayTarget& to) const;
 
   const node::Ports& ports_;
   const node::Assembly& assembly_;

@@ -38,13 +38,15 @@ settings::Settings replay_settings(const settings::Settings& from, settings::Ups
 }  // namespace
 
 Result<std::unique_ptr<ReplayNode>> ReplayNode::open(const settings::Settings& from, const settings::Upstream& upstream,
-                                                     const settings::Target& target) {
+                                                     const settings::Target& target,
+                                                     std::unique_ptr<intake::BlockGate> gate) {
   ::unsetenv("NOTIFY_SOCKET");  // this node is not the service
   const char* const chosen = std::getenv("TMPDIR");
   std::string directory = std::string(chosen && *chosen == '/' ? chosen : "/tmp") + "/posthouse-replay-XXXXXX";
   if (!::mkdtemp(directory.data())) return fail_errno(port::file_errors::failed, directory, errno);
   std::unique_ptr<ReplayNode> out(new ReplayNode);
   out->directory_ = directory;
+  out->gate_ = std::move(gate);
   out->target_ = upstream.name;
   out->patience_ = 2 * upstream.request_timeout;
   out->daemon_ = std::make_unique<Daemon>(replay_settings(from, upstream, target, directory));
@@ -98,13 +100,19 @@ Result<> ReplayNode::add(const std::string& category, const Slice& lines) {
       const size_t newline = rest.view().substr(0, limits::kBlockBytesMax).rfind('\n');
       const size_t size = (newline == ByteView::npos ? rest.view().find('\n') : newline) + 1;
       PH_ASSERT(size > 0, "the lines are whole");
-      if (size > limits::kRecordMax - kHeadMax) return done(fail(kReplayFailed, "a line is too long for a record"));
       block.id = {node.storage().id(), StreamId{1}, offset_, offset_ + size};
       block.payload = rest.sub(0, size);
       block.events = count_newlines(block.payload.view());
-      log.append(Slice(event::encode(block)), block.events, block.accepted_at);
       offset_ += size;
-      events_ += block.events;
+      const intake::BlockGate::Passed passed =
+          gate_ ? gate_->pass_again(block) : intake::BlockGate::Passed{{block}, {}};
+      filtered_ += passed.counts.dropped;
+      for (const event::Block& part : passed.blocks) {
+        if (part.payload.size() > limits::kRecordMax - kHeadMax)
+          return done(fail(kReplayFailed, "a line is too long for a record"));
+        log.append(Slice(event::encode(part)), part.events, part.accepted_at);
+        events_ += part.events;
+      }
     }
     node.storage().committer().request({&log}, {}, done);
   });

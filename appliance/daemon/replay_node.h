@@ -8,6 +8,7 @@
 #include <thread>
 
 #include "base/result.h"
+#include "core/intake/block_gate.h"
 #include "core/settings/settings.h"
 #include "io/signals.h"
 
@@ -17,9 +18,10 @@ class Daemon;
 
 class ReplayNode {
  public:
-  /// Uses the site and the certificates of `from`. Errors: file.*, tls.*.
+  /// Uses the site and the certificates of `from`. The lines pass `gate`, unless it is null. Errors: file.*, tls.*.
   static Result<std::unique_ptr<ReplayNode>> open(const settings::Settings& from, const settings::Upstream& upstream,
-                                                  const settings::Target& target);
+                                                  const settings::Target& target,
+                                                  std::unique_ptr<intake::BlockGate> gate);
   /// Stops the node, and removes its directory with all lines that are not delivered.
   ~ReplayNode();
 
@@ -27,6 +29,8 @@ class ReplayNode {
   Result<> add(const std::string& category, const Slice& lines);
   /// Waits until all lines are delivered. Fails if one is rejected, or none leaves for twice the `request_timeout`.
   Result<> drain();
+  /// Returns the number of lines that the gate has dropped.
+  uint64_t filtered() const { return filtered_; }
 
  private:
   using Done = std::function<void(const Result<>&)>;
@@ -42,6 +46,8 @@ class ReplayNode {
   std::thread thread_;
   uint64_t offset_ = 0;
   uint64_t events_ = 0;
+  std::unique_ptr<intake::BlockGate> gate_;
+  uint64_t filtered_ = 0;
 };
 
 }  // namespace ph

@@ -61,9 +61,10 @@ Result<> connect_removed_routes(const settings::Settings& settings, const std::v
 /// A start finds the targets of a removed route by the books of its spools. Suppose that the filters have dropped all
 /// events of a route, which is then renamed. Its spools have counted nothing, so no tally would include the drops any
 /// more. So the first drop of a flow also stores an entry for each target.
-void count_filtered(tally::Books& books, const std::string& route, const std::string& category, uint64_t events) {
+void count_filtered(tally::Books& books, const std::string& route, ByteView origin, ByteView category,
+                    uint64_t events) {
   tally::Book& log = books.book(tally::Book::Kind::log, route);
-  tally::Entry* const entry = log.entry(books.self(), category);
+  tally::Entry* const entry = log.entry(origin, category);
   if (!entry) return;
   const bool first = (*entry)[tally::Count::filter] == 0;
   books.add_to_group(*entry, tally::Count::filter, events);

@@ -16,8 +16,8 @@ bool is_link(const settings::Settings& settings, const std::string& target);
 Result<std::vector<tally::ConfiguredUpstream>> audited_links(const settings::Settings& settings);
 /// `routes` must outlive the result.
 tally::TargetsOf audited_targets(const settings::Settings& settings, const route::RouteTable& routes);
-/// Counts events of this node that the filters of a route have dropped, in the next group commit.
-void count_filtered(tally::Books& books, const std::string& route, const std::string& category, uint64_t events);
+/// Counts events that the filters of a route have dropped, in the next group commit.
+void count_filtered(tally::Books& books, const std::string& route, ByteView origin, ByteView category, uint64_t events);
 void connect_book(tally::Book& book, spool::ParkingSource& source, const spool::SegmentLog& log,
                   const spool::LogSourceOptions& options);
 /// Keeps the counts of the logs without a route: their waiting events, and the drops of their filters. Call it after

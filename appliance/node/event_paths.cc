@@ -47,8 +47,9 @@ Result<> EventPaths::open(const std::string& queue_decisions) {
   seen_->set_routes(route_names);
   PH_ASSIGN(filters_, relay::EntryFilters::open(settings_, ports_.store));
   PH_TRY(books_->load(ports_.store));
-  filters_->on_dropped([this](size_t route, const std::string& category, uint64_t events) {
-    count_filtered(*books_, settings_.routes[route].name, category, events);
+  filters_->on_dropped([this](const relay::EntryFilters::Flow& of, uint64_t events) {
+    const ByteView origin = of.origin.empty() ? books_->self() : ByteView(of.origin);
+    count_filtered(*books_, settings_.routes[of.route].name, origin, of.category, events);
   });
   PH_TRY(open_files());
   PH_TRY(carry_out_queue_decisions(queue_decisions, settings_, routes_, ports_.files, ports_.store, *books_));

@@ -1,5 +1,6 @@
 #include "node/event_plane.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "base/log.h"
@@ -38,7 +39,12 @@ EventPlane::EventPlane(SettingsPtr settings, const Ports& ports, Storage& storag
   dead_letters_ = std::make_unique<admin::DeadLetterService>(admin::DeadLetterService::Parts{
       ports.loop, ports.disk, ports.files, ports.store, storage.committer(), storage.dead_letters(),
       plan_.settings->node.data_dir + "/dead-letters",
-      [this](const std::string& route, const std::string& target) { return queues().retry_log(route, target); }});
+      [this](const std::string& route, const std::string& target) { return queues().retry_log(route, target); },
+      [this](const std::string& route) {
+        const std::vector<settings::Route>& routes = this->settings().routes;
+        const auto found = std::ranges::find(routes, route, &settings::Route::name);
+        return found == routes.end() ? nullptr : filters()->gate_of(static_cast<size_t>(found - routes.begin()));
+      }});
 }
 
 EventPlane::~EventPlane() {

@@ -63,6 +63,7 @@ Result<agent::AgentOptions> agent_options(const settings::Settings& settings, co
     agent::RouteOptions& route = options.routes.emplace_back();
     route.name = r.name;
     route.filters = r.filters;
+    route.categories = r.categories;
     route.time_key = r.time_key;
     if (r.origin) route.node_name = settings.node.name;
     for (const auto& t : r.to) {

@@ -6,11 +6,13 @@ import subprocess
 
 import pytest
 
-from harness import lsd
+from harness import lsd, readers
 from harness.appending import append, audited, text_of, wait_lines, wait_total
+from harness.client import Client
 from harness.http_hook import Hook
 from harness.net import QUICK_AGENT
 from harness.node import UnixConnection, files_below
+from harness.path_audit import has_row
 from harness.senders import connect, input_node, post, reload
 from harness.waiting import eventually, wait_until
 
@@ -217,11 +219,120 @@ def test_keep_passes_escaped_json_unchanged_through_an_outage(net):
     assert wait_lines(far, "app", len(wanted)) == wanted
 
 
-def test_config_check_notes_a_pattern_that_misses_non_ascii_text(net):
-    node = net.node("gw", agent={}, receiver={"link": None}, routes=routes("files", filter=[{"mask": "(?i)schlüssel=.*"}]))
-    done = node.command("config", "check", "--deny-warnings", str(node.config_path))
-    assert done.returncode == 0
-    assert "`mask` can match non-ASCII text wrongly" in done.stdout + done.stderr and "(ä|Ä)" in done.stdout + done.stderr
+def test_masks_know_unicode_also_in_latin1_and_behind_invalid_bytes(net):
+    masks = [{"mask": r"(?i)contraseña=(?P<secret>\S+)"}, {"mask": r"nombre=(?P<secret>\p{L}+)"}]
+    node = net.node("gw", agent={}, receiver={"link": None}, routes=routes("files", filter=masks)).start()
+    text = "CONTRASEÑA=año nombre=Ñúñez.\n"
+    append(node.source_dir / "a.log", text.encode() + text.encode("latin-1") + "contraseña=a".encode() + b"\xffb .\n")
+    wait_total(node, "delivered", 3)
+    assert readers.lines(node.events_dir, "a") == [
+        "CONTRASEÑA=*** nombre=***.".encode(), "CONTRASEÑA=*** nombre=***.".encode("latin-1"), "contraseña=*** .".encode()]
+    done = node.command("config", "check", "--json", str(node.config_path))
+    assert "non-ASCII" not in done.stdout and done.returncode == 0
+
+
+def test_colour_codes_and_json_escapes_hide_nothing(net):
+    node = net.node("gw", agent={}, receiver={"link": None},
+                    routes=routes("files", filter=[{"drop": "Störung"}, {"mask": r"\b\d{16}\b"}])).start()
+    lines = [json.dumps({"m": "Störung"}), "St\x1b[1mörung", "4111\x1b[31m111111111111\x1b[0m"]
+    append(node.source_dir / "a.log", text_of(lines))
+    assert wait_lines(node, "a", 1) == ["***\x1b[0m"] and node.total("dropped") == 2
+
+
+def test_the_dated_file_of_a_log_gets_its_keep_unless_a_route_names_it(net):
+    logs = net.folder / "logs"
+    for name in ("app.2027-01-02", "app-7", "app2"):
+        append(logs / f"{name}.log", "INFO pw=1\nERROR pw=2\n")
+    node = net.node("gw", agent={"directory": [{"dir": logs, "category": "{name}"}]}, receiver={"link": None}, routes=[
+        {"name": "app", "categories": ["app"], "to": ["files"], "filter": [{"keep": "ERROR"}, FILTERS[1]]},
+        {"name": "shards", "categories": ["app-*"], "to": ["files"]}, {"name": "all", "to": ["files"]}]).start()
+    assert wait_lines(node, "app.2027-01-02", 1) == ["ERROR pw=***"]
+    assert wait_lines(node, "app-7", 2) == wait_lines(node, "app2", 2) == ["INFO pw=***", "ERROR pw=***"]
+    assert explained(node, str(logs / "app.2027-01-02.log"), "INFO") is None
+
+
+def test_a_secret_that_is_longer_than_a_piece_is_masked_in_each(net):
+    node = net.node("gw", agent={"line_max": "1KiB"}, receiver={"link": None}, routes=routes("files")).start()
+    append(node.source_dir / "a.log", "a pw=" + "s" * 20_000 + " z\n")
+    assert wait_lines(node, "a", 20) == ["a pw=***"] + ["***"] * 18 + ["*** z"]
+
+
+def test_masks_cover_the_user_properties_of_a_message_on_their_route_only(net):
+    node = net.node("gw", listener=True, routes=[
+        {"name": "safe", "topics": ["in"], "to": [{"mqtt": "safe"}], "filter": FILTERS},
+        {"name": "raw", "topics": ["in"], "to": [{"mqtt": "raw"}]}]).start()
+    for topic, value in (("safe", "pw=***"), ("raw", "pw=1")):
+        client = Client(node.mqtt_port, 5)
+        client.connect(topic)
+        client.subscribe(topic)
+        sender = Client(node.mqtt_port, 5)
+        sender.connect("sender")
+        sender.publish("in", b"text", qos=1, props=[("user_property", ("note", "pw=1"))]).disconnect()
+        assert repr(("note", value)) in repr(client.message(topic))
+        client.disconnect()
+        node.wait_idle()
+
+
+@pytest.mark.parametrize("scope, expected", [("local", ["DEBUG", "pw=***"]), ("all", ["pw=***"])])
+def test_a_datacenter_masks_the_events_of_its_edges_and_explains_it(net, scope, expected):
+    dc = net.node("dc", agent={}, receiver={}, routes=routes("files", drop_scope=scope))
+    edge = net.edge("edge", [dc])
+    net.start()
+    append(edge.source_dir / "a.log", "DEBUG\npw=hunter2\n")
+    append(dc.source_dir / "own.log", "DEBUG\npw=hunter2\n")
+    assert wait_lines(dc, "a", len(expected)) == expected and wait_lines(dc, "own", 1) == ["pw=***"]
+    assert b"hunter2" not in bytes_below(dc.data)
+    shown = dc.command("route", "explain", "a", "--line", "DEBUG", "-c", str(dc.config_path)).stdout
+    assert "line: dropped by filter 1" in shown
+    assert ("from another node: dropped" if scope == "all" else "from another node: unchanged") in shown
+
+
+@pytest.mark.parametrize("place", ["relay", "files", "queue"])
+def test_the_path_audit_counts_the_drops_of_a_later_node(net, place):
+    hook = Hook(lambda request: (200, b""))
+    upstreams = {"log": {"protocol": "http", "addresses": [hook.url()]}} if place == "queue" else {}
+    targets = ["files", *upstreams]
+    dc = net.node("dc", receiver={}, upstreams=upstreams,
+                  routes=routes(*targets, drop_scope="all", filter=None if place == "relay" else FILTERS))
+    relay = net.relay("relay", [dc], routes=routes("far", drop_scope="all") if place == "relay" else None)
+    edge = net.edge("edge", [relay], routes=[{"name": "all", "to": ["next"], "ack": "far"}])
+    net.start()
+    for count, text in ((30, "DEBUG\npw=1\nplain\n" * 10), (35, "DEBUG\n" * 5)):
+        append(edge.source_dir / "orders/1.log", text)
+        wait_total(edge, "delivered", count)
+    has_row([dc], state="complete", taken=35, arrived=20, missing=0,
+            drops=[{"node": "relay" if place == "relay" else "dc", "policy": "filter", "events": 15}])
+    assert wait_lines(dc, "orders", 20) == ["pw=***", "plain"] * 10
+    edge.wait_idle()
+    for node in net.nodes:
+        audited(node)
+    hook.stop()
+
+
+def test_an_event_on_two_paths_is_masked_or_dropped_once(net):
+    dc = net.receiver("dc", routes=routes("files", drop_scope="all"))
+    relay = net.relay("relay", [dc])
+    edge = net.node("edge", agent={}, upstreams={"direct": [dc.link], "relayed": [relay.link]},
+                    routes=[{"name": "all", "to": ["direct", "relayed"], "ack": "far"}])
+    net.start()
+    append(edge.source_dir / "a.log", text_of(f"{kind}{n}" for n in range(5000) for kind in ("DEBUG", "plain", "pw=")))
+    wait_total(edge, "delivered", 30_000)
+    net.wait_drained()
+    assert wait_lines(dc, "a", 10_000) == [line for n in range(5000) for line in (f"plain{n}", "pw=***")]
+    assert dc.total("dropped") == 5000
+
+
+def test_a_replay_passes_the_filters_of_its_route(net):
+    far = net.receiver()
+    node = net.node("gw", agent={}, receiver={"link": None}, upstreams={"far": [far.link]}, routes=[
+        {"name": "out", "categories": ["other"], "to": ["far"], "filter": FILTERS}, {"name": "all", "to": ["files"]}])
+    net.start()
+    append(node.source_dir / "a.log", "DEBUG\npw=hunter2\n")
+    wait_total(node, "delivered", 2)
+    done = node.command("events", "replay", "a", "--since", "1h", "--to", "far", "-c", str(node.config_path))
+    assert done.stdout == "1 event queued for far, 1 dropped by filters\n"
+    assert wait_lines(far, "a", 1) == ["pw=***"]
+    audited(node)
 
 
 @pytest.mark.parametrize("drop, warns", [("noise", False), ("noise|", True)])
@@ -231,10 +342,15 @@ def test_config_check_judges_drop_without_the_keep_of_its_filter(net, drop, warn
     assert done.returncode == 0 and ("may drop every event" in done.stdout + done.stderr) == warns
 
 
-def test_a_filter_without_an_effect_is_refused(net):
-    node = net.receiver(routes=routes("files"))
-    done = node.command("config", "check", str(node.config_path))
-    assert done.returncode != 0 and "would have no effect" in done.stdout + done.stderr
+@pytest.mark.parametrize("agent, keys, error", [
+    (None, {}, "would have no effect"), (None, {"drop_scope": "local"}, "would have no effect"),
+    ({}, {}, "does not say whether `drop` applies"), ({}, {"drop_scope": "local"}, None),
+    (None, {"drop_scope": "all"}, None), (None, {"filter": FILTERS[1:]}, None)])
+def test_drop_on_a_route_with_events_of_other_nodes_needs_its_scope(net, agent, keys, error):
+    node = net.node("dc", agent=agent, receiver={}, routes=routes("files", **keys))
+    done = node.command("config", "check", "--deny-warnings", str(node.config_path))
+    said = done.stdout + done.stderr
+    assert (done.returncode != 0 and error in said and 'drop_scope = "all"' in said) if error else done.returncode == 0, said
 
 
 def test_a_large_event_with_many_secrets_is_masked_exactly(net):

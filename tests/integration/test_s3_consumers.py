@@ -241,12 +241,14 @@ def test_named_consumers_need_conditional_writes(fake_s3):
     assert "ignores If-Match" in consume(fake_s3.writer(), code=1).stderr
 
 
-def replay(bucket, keys, lines, code=0, envelope=False):
+def replay(bucket, keys, lines, code=0, envelope=False, filters=None):
     node = bucket.writer(envelope=envelope).start()
     upload(node, *lines[:1])
     upload(node, *lines[1:])
     node.stop()
     node.tables["upstream"].append({"name": "out", **keys})
+    if filters:
+        node.tables["route"].insert(0, {"name": "out", "categories": ["other"], "to": ["out"], "filter": filters})
     node.write_config()
     done = events(node, "replay", "clicks", "--since", "1h", "--to", "out", code=code, TMPDIR=str(node.folder))
     assert not list(node.folder.glob("posthouse-replay-*"))
@@ -269,6 +271,12 @@ def test_a_replay_reaches_a_receiver(bucket, net, envelope):
     far, lines = net.receiver().start(), [f"line {number}" for number in range(50_000)]
     replay(bucket, {"addresses": [far.link]}, lines, envelope=envelope)
     assert wait_lines(far, "clicks", len(lines)) == lines
+
+
+def test_a_replay_passes_the_filters_of_the_route_to_its_target(bucket, net):
+    far = net.receiver().start()
+    done = replay(bucket, {"addresses": [far.link]}, ["noise", "pw=1"], filters=[{"drop": "noise", "mask": r"\d"}])
+    assert "1 event delivered to out, 1 dropped by filters" in done.stdout and wait_lines(far, "clicks", 1) == ["pw=***"]
 
 
 def test_a_replay_to_a_dead_target_fails_with_the_cause(bucket, net):

@@ -137,7 +137,8 @@ std::string config_of(const Deployment& plan, size_t host) {
   if (plan.has_sites()) out += shared_tables(plan, own);
   const std::string keys = route_keys(group, to);
   const std::string filter =
-      group.filters ? fmt::format("[[route.filter]]\ndrop = '{}'\nmask = '{}'\n", kNoise, kSecret) : "";
+      group.filters ? fmt::format("drop_scope = 'all'\n[[route.filter]]\ndrop = '{}'\nmask = '{}'\n", kNoise, kSecret)
+                    : "";
   if (own.changed.contains(Key::unused_route)) out += "[[route]]\nname = 'unused'\ncategories = ['unused']\n" + keys;
   if (group.inputs.contains(InputKind::mqtt)) out += "[[route]]\nname = 'mqtt'\ntopics = ['in/#']\n" + keys + filter;
   return out + "[[route]]\nname = '" + route_name(own.renames) + "'\n" + keys +

@@ -4,6 +4,7 @@
 
 #include "codec/event/event_time.h"
 #include "core/agent/multiline.h"
+#include "core/filter/line_form.h"
 
 namespace ph::agent {
 namespace {
@@ -15,6 +16,18 @@ void escape_newlines(std::string& out, ByteView text) {
     text.remove_prefix(at + 1);
   }
   out.append(text);
+}
+
+/// As line_of(), for a line of a container that has become several events, because a part came late.
+filter::Filter::Outcome part_of_line(const DecodedLines::Line& line, const filter::Filter& filter, bool multiline) {
+  const std::string all = std::string(line.earlier).append(line.text);
+  filter::LineForm form;
+  form.reset(all, {line.earlier.size(), all.size()});
+  form.open = line.open;
+  form.append(form.event.of(all), multiline && needs_escapes(line.text) ? append_escaped : escape_newlines);
+  filter::Filter::Outcome outcome = filter.apply(form);
+  if (!outcome.masked && !outcome.dropped_by) outcome.masked = std::move(form.line);
+  return outcome;
 }
 
 }  // namespace
@@ -42,7 +55,9 @@ PackedEvents pack_events(const DecodedLines& decoded, const event::Block& head, 
     at_until = last > options.until;
     if (at_until || packer.full(options.bytes_max)) break;
     const bool escaped = gets_escapes(line.text, options.multiline, options.newlines);
-    const filter::Filter::Outcome outcome = line_of(line.text, options.filter, escaped);
+    const filter::Filter::Outcome outcome = options.filter && (line.open || !line.earlier.empty())
+                                                ? part_of_line(line, *options.filter, escaped)
+                                                : line_of(line.text, options.filter, escaped);
     event::Record record{.time_ns = line.time_ns, .bytes = outcome.masked ? ByteView(*outcome.masked) : line.text};
     if (outcome.dropped_by) {
       record.kind = event::RecordKind::filtered;

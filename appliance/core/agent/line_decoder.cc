@@ -28,11 +28,13 @@ bool for_each_source_line(const SourceBytes& source, const Visit& visit) {
 
 struct PlacedRecord : ContainerRecord {
   size_t end = 0;
+  bool hurried = false;  // its line ends here, although it has a further part
 };
 /// The first parts of a line.
 struct LineParts {
   std::string text;
   std::optional<int64_t> time_ns;
+  std::string earlier;  // parts before `text` that have become lines
 };
 using StreamParts = std::array<LineParts, 3>;  // by ContainerRecord::Stream
 
@@ -54,7 +56,7 @@ bool for_each_record(const SourceBytes& source, KeptTexts& kept, const Visit& vi
 }
 
 /// Adds a line if the record is its last part.
-void add_record(DecodedLines& to, PlacedRecord record, StreamParts& parts, Encoding encoding) {
+void add_record(DecodedLines& to, PlacedRecord record, StreamParts& parts, const SourceBytes& source) {
   LineParts& own = parts[record.stream];
   if (record.continues || !own.text.empty()) {
     if (own.text.empty()) own.time_ns = record.time_ns;
@@ -65,8 +67,12 @@ void add_record(DecodedLines& to, PlacedRecord record, StreamParts& parts, Encod
     own.text.clear();
   }
   // A further newline at the end belongs to the text.
-  to.lines.push_back({record.text.ends_with('\n') ? record.text : without_line_marks(record.text, encoding), record.end,
-                      record.time_ns, record.stream, !parts[0].text.empty() || !parts[1].text.empty()});
+  const ByteView text = record.text.ends_with('\n') ? record.text : without_line_marks(record.text, source.encoding);
+  const ByteView earlier = own.earlier.empty() ? ByteView() : to.kept.keep(own.earlier);
+  record.hurried&& source.has_filters ? own.earlier.append(text) : own.earlier.erase();
+  const auto has_parts = [](const LineParts& each) { return !each.text.empty() || !each.earlier.empty(); };
+  to.lines.push_back({text, record.end, record.time_ns, record.stream, has_parts(parts[0]) || has_parts(parts[1]),
+                      record.hurried, earlier});
 }
 
 /// Returns the parts of lines that continue behind `before`. If the last record is such a part of this file, the caller
@@ -108,9 +114,14 @@ size_t parts_until_character_end(std::span<const PlacedRecord> parts) {
 
 void decode_container_lines(const SourceBytes& source, DecodedLines& out) {
   StreamParts parts = parts_in(source.before, source.format, source.position > 0);
+  if (source.has_filters && source.position > 0) {
+    StreamParts all = parts_in(source.before, source.format, false);
+    for (size_t i = 0; i < parts.size(); ++i)
+      if (parts[i].text.empty()) parts[i].earlier = std::move(all[i].text);
+  }
   std::vector<PlacedRecord> records;  // from the first split line on
   out.oversize = for_each_record(source, out.kept, [&](const PlacedRecord& record) {
-    if (records.empty() && !record.continues) return add_record(out, record, parts, source.encoding);
+    if (records.empty() && !record.continues) return add_record(out, record, parts, source);
     records.push_back(record);
   });
   for (std::span<PlacedRecord> rest = records; !rest.empty();) {
@@ -120,9 +131,9 @@ void decode_container_lines(const SourceBytes& source, DecodedLines& out) {
       if (out.waits) break;
       while (count < rest.size() && rest[count].stream == rest.front().stream) ++count;
       if (source.bytes.size() > source.line_max) count = parts_until_character_end(rest.first(count));
-      rest[count - 1].continues = false;
+      rest[count - 1].hurried = std::exchange(rest[count - 1].continues, false);
     }
-    for (const PlacedRecord& record : rest.first(count)) add_record(out, record, parts, source.encoding);
+    for (const PlacedRecord& record : rest.first(count)) add_record(out, record, parts, source);
     rest = rest.subspan(count);
   }
   out.oversize = out.oversize && !out.waits;
@@ -155,7 +166,7 @@ DecodedLines decode_lines_before(const SourceBytes& source) {
   DecodedLines out;
   StreamParts parts;
   for_each_record({source.before, source.position - size, source.encoding, source.format, size}, out.kept,
-                  [&](const PlacedRecord& record) { add_record(out, record, parts, source.encoding); });
+                  [&](const PlacedRecord& record) { add_record(out, record, parts, source); });
   std::erase_if(out.lines, [&](const DecodedLines::Line& line) { return line.source_end <= of_other_file; });
   return out;
 }

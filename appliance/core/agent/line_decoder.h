@@ -24,9 +24,10 @@ struct SourceBytes {
   Encoding encoding = Encoding::raw;
   LogFormat format = LogFormat::lines;
   size_t line_max = 0;
-  ByteView before{};   // ends at `position`; needed if the previous line has `parts_before`, or is unknown
-  bool ends = false;   // the file has no further bytes, so a last line needs no newline
-  bool hurry = false;  // if the first line is split and its last part is missing, its first parts are a line
+  ByteView before{};         // ends at `position`; needed if the previous line has `parts_before`, or is unknown
+  bool ends = false;         // the file has no further bytes, so a last line needs no newline
+  bool hurry = false;        // if the first line is split and its last part is missing, its first parts are a line
+  bool has_filters = false;  // the rest of such a line then needs those parts, because a secret may span both
 };
 
 /// Texts that are no part of the source. They keep their addresses when the object moves.
@@ -45,6 +46,8 @@ struct DecodedLines {
     std::optional<int64_t> time_ns{};  // of its first record
     ContainerRecord::Stream stream = ContainerRecord::none;
     bool parts_before = false;  // a later line has parts before this end
+    bool open = false;          // its last part is missing
+    ByteView earlier{};         // with `has_filters`: the text of the open lines that it continues
   };
   KeptTexts kept;
   std::vector<Line> lines;

@@ -50,7 +50,7 @@ class Multiline::Joiner {
     for (Open& other : open_)
       if (&other != &own && other.lines > 0 && !outlasts(other, line, end)) close(other);
     const bool starts = rules_.begins(line.text);
-    if (starts || own.text.size() + line.text.size() + 2 > limits_.bytes_max) close(own);
+    if (starts || !line.earlier.empty() || own.text.size() + line.text.size() + 2 > limits_.bytes_max) close(own);
     if (own.lines++ == 0) {
       own.first = line;
       own.first_end = end;
@@ -118,6 +118,7 @@ class Multiline::Joiner {
     if (lines == 0 || event.last_end <= 0) return;  // an earlier read has had it
     Line& line = closed_.emplace_back(event.last, event.first_end).first;
     line.time_ns = event.first.time_ns;
+    line.earlier = event.first.earlier;
     if (lines > 1) line.text = kept_.keep(event.text);
   }
 

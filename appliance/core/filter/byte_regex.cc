@@ -30,9 +30,16 @@ RE2::Options on_bytes() {
   return options;
 }
 
-RE2 byte_regex(const std::string& pattern) {
-  const bool rewrite = !merges_alternatives_correctly() && pattern.contains('|') && RE2(pattern, on_bytes()).ok();
-  return {rewrite ? with_separate_alternatives(pattern) : pattern, on_bytes()};
+RE2::Options on_characters() {
+  RE2::Options options;
+  options.set_log_errors(false);
+  options.set_max_mem(32L << 20);  // `\w{1000}` needs more than the default
+  return options;
+}
+
+RE2 byte_regex(const std::string& pattern, const RE2::Options& options) {
+  const bool rewrite = !merges_alternatives_correctly() && pattern.contains('|') && RE2(pattern, options).ok();
+  return {rewrite ? with_separate_alternatives(pattern) : pattern, options};
 }
 
 }  // namespace ph::filter

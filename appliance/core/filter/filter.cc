@@ -26,7 +26,7 @@ struct Filter::Step {
   bool drops(bool matches) const { return matches == (action == Action::drop); }
 
   Action action;
-  Pattern pattern;
+  RulePattern pattern;
   std::shared_ptr<const FilterClues> clues;  // of all steps
   ClueSet::Buckets buckets = 0;
   size_t rule = 0;
@@ -45,35 +45,33 @@ class Filter::Pass {
         state_{.budget = {.left = reserve_}, .size_max = line.size() + kGrowthMax} {}
 
   void skip_last_base64() { state_.skip_last_base64 = true; }
+  /// The line continues behind its last byte.
+  void set_open(bool open) { state_.open = open; }
   uint64_t scanned() const { return state_.budget.scanned; }
 
-  /// Needs no budget, because it is one search, or two for `keep`.
+  /// Needs no budget, because it is one search in each view.
   bool matches(const Step& step) {
-    const ByteView text = event_.of(line_);
-    if (!found_) found_ = step.clues->set.scan(text);
-    if ((*found_ & step.buckets) != 0 && search(step.pattern, text)) return true;
-    // The sender's JSON library must not decide whether an event survives. `drop` does not decode, because an existing
-    // configuration would then drop more events.
-    if (step.action != Action::keep) return false;
-    const auto decoded = without_optional_escapes(text);
-    return decoded && search(step.pattern, *decoded);
+    if (event_.size() == line_.size()) return views(step).match(step.pattern, step.buckets, state_.budget.scanned);
+    if (!event_views_) event_views_ = std::make_unique<LineViews>(event_.of(line_), *step.clues, true);
+    return event_views_->match(step.pattern, step.buckets, state_.budget.scanned);
   }
 
   void mask(const Step& step) {
     constexpr uint64_t kScansPerPass = (kScansPerRule - 2) / 2;  // `keep` and `drop` each need one
     // One pattern must not get the unused shares of all others.
     state_.budget.left = std::min(state_.budget.left, reserve_);
-    if (!views_) views_.emplace(line_, *step.clues);
     const uint64_t share = kScansPerPass * line_.size() / (intact_ ? 2 : 1);
     std::vector<Secret> secrets;
-    if (views_->may_match(step.buckets)) secrets = find_secrets(step.pattern, step.replacement, *views_, state_, share);
+    if (views(step).may_match(step.buckets) || state_.open)
+      secrets = find_secrets(step.pattern, step.replacement, *views_, state_, share);
     if (intact_ && intact_->views.may_match(step.buckets)) add_from_intact(step, share, secrets);
     if (secrets.empty()) return;
     const auto crosses_value = [this](const Secret& secret) {
       const ByteView bytes = line_.substr(secret.begin, secret.end - secret.begin);
       return bytes.contains('"') || bytes.contains('\\');
     };
-    if (!intact_ && std::ranges::any_of(secrets, crosses_value)) intact_ = std::make_unique<Intact>(line_, *step.clues);
+    if (!intact_ && std::ranges::any_of(secrets, crosses_value))
+      intact_ = std::make_unique<Intact>(line_, *step.clues, is_piece());
     change(std::move(secrets));
   }
 
@@ -115,17 +113,14 @@ class Filter::Pass {
   /// A secret that runs over a quote or an escape can take the key of the next secret with it: in `pw=1\nBearer x`,
   /// `pw=\S+` leaves " x". Later masks therefore also search the line as it was before.
   struct Intact {
-    Intact(ByteView bytes, const FilterClues& clues) : line(bytes), views(line, clues) {}
+    Intact(ByteView bytes, const FilterClues& clues, bool piece) : line(bytes), views(line, clues, piece) {}
     std::string line;
     LineViews views;
     std::vector<Secret> replaced;
   };
 
-  bool search(const Pattern& pattern, ByteView text) {
-    if (!pattern.prefilter.may_match(text)) return false;
-    state_.budget.scanned += text.size();
-    return pattern.whole.Match({text.data(), text.size()}, 0, text.size(), RE2::UNANCHORED, nullptr, 0);
-  }
+  bool is_piece() const { return state_.open || event_.size() < line_.size(); }
+  LineViews& views(const Step& step) { return views_ ? *views_ : views_.emplace(line_, *step.clues, is_piece()); }
 
   void add_from_intact(const Step& step, uint64_t share, std::vector<Secret>& secrets) {
     const size_t unsearched = std::exchange(state_.unsearched, SIZE_MAX);
@@ -143,7 +138,7 @@ class Filter::Pass {
 
   void change(std::vector<Secret> secrets) {
     views_.reset();
-    found_.reset();
+    event_views_.reset();
     masked_ = replace(line_, secrets, state_.size_max);
     line_ = *masked_;
     event_ = after_replace(event_, secrets);
@@ -158,7 +153,7 @@ class Filter::Pass {
   uint64_t reserve_;
   MaskState state_;
   std::optional<std::string> masked_;
-  std::optional<ClueSet::Buckets> found_;  // in the event
+  std::unique_ptr<LineViews> event_views_;  // if the event is only a piece of the line
   std::unique_ptr<Intact> intact_;
   std::optional<LineViews> views_;
 };
@@ -183,8 +178,8 @@ std::expected<std::shared_ptr<const Filter>, std::string> Filter::make(const std
       if (text->size() > kPatternMax)
         return std::unexpected("the pattern is longer than " + std::to_string(kPatternMax) + " bytes");
       Step& step = *out->steps_.emplace_back(std::make_unique<Step>(action, *text));
-      if (!step.pattern.whole.ok())
-        return std::unexpected("the pattern is no regular expression: " + step.pattern.whole.error());
+      if (!step.pattern.error.empty())
+        return std::unexpected("the pattern is no regular expression: " + step.pattern.error);
       step.clues = clues;
       step.buckets = clues->add(step.pattern, action == Action::mask);
       step.rule = index;
@@ -194,13 +189,14 @@ std::expected<std::shared_ptr<const Filter>, std::string> Filter::make(const std
   return out;
 }
 
-Filter::Outcome Filter::apply(ByteView line, size_t first, size_t last) const {
-  if (auto form = last - first == line.size() ? journal_form(line) : std::nullopt) {
+Filter::Outcome Filter::apply(ByteView line, size_t first, size_t last, bool open) const {
+  if (auto form = last - first == line.size() && !open ? journal_form(line) : std::nullopt) {
     Outcome out = apply(*form);
     if (out.masked) out.masked = with_byte_arrays(std::move(*out.masked), line.size() + kGrowthMax);
     return out;
   }
   Pass pass(line, {first, last});
+  pass.set_open(open);
   for (const auto& step : steps_) {
     if (step->action == Action::mask)
       pass.mask(*step);
@@ -208,6 +204,10 @@ Filter::Outcome Filter::apply(ByteView line, size_t first, size_t last) const {
       return {.dropped_by = step->rule, .scanned_bytes = pass.scanned()};
   }
   return pass.finish();
+}
+
+bool Filter::searches_texts() const {
+  return !steps_.empty() && steps_.front()->clues->anchored_mask;
 }
 
 Filter::Outcome Filter::mask(ByteView value) const {
@@ -232,6 +232,7 @@ Filter::Outcome Filter::apply_escaped(ByteView original, Escape escape) const {
 Filter::Outcome Filter::apply(LineForm& form) const {
   std::vector<Secret> in_original, in_line;
   Pass original(form.original, form.event, &in_original), line(form.line, {0, form.line.size()}, &in_line);
+  original.set_open(form.open);
   if (form.base64.size() > 0) line.skip_last_base64();
   const bool differs = form.line != form.original;
   Outcome out;
@@ -246,8 +247,7 @@ Filter::Outcome Filter::apply(LineForm& form) const {
     }
   }
   const bool original_overrun = original.finish().overrun, line_overrun = line.finish().overrun;
-  form.texts_searched = !steps_.empty() && steps_.front()->clues->anchored_mask;
-  const Outcome texts = form.texts_searched ? Pass::mask_texts(*this, form) : Outcome{};
+  const Outcome texts = searches_texts() ? Pass::mask_texts(*this, form) : Outcome{};
   out.scanned_bytes = original.scanned() + line.scanned() + texts.scanned_bytes;
   form.removed.insert(form.removed.end(), in_original.begin(), in_original.end());
   join_overlaps(form.removed);

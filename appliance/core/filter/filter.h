@@ -1,7 +1,8 @@
 // Filter: drops events and masks parts of them, by the regular expressions of a route. Pure, and safe for all threads.
 //
-// The rules apply in their order, each to the result of the one before. Patterns have the syntax of RE2 and match
-// bytes: in the UTF-8 mode of RE2, `\S+` ends at an invalid byte, and the rest of a secret would stay.
+// The rules apply in their order, each to the result of the one before. Patterns have the syntax of RE2, and match
+// characters as well as bytes (unicode_pattern.h). `keep`, `drop` and `mask` search the same views of an event
+// (line_views.h).
 //
 // A mask replaces each match. If the pattern has a group with the name `secret`, the mask replaces only this group. An
 // unnamed group has no such effect, because `(password|token)=\S+` would hide the name and keep the value.
@@ -36,7 +37,9 @@ class Filter {
   /// If masks have made an event longer by this number of bytes, further replacements are cut to the size of their
   /// match.
   static constexpr size_t kGrowthMax = 32UL * 1024;
-  /// Each rule may scan an event this number of times, and `keep` also scans its decoded form. All rules share a
+  /// The bytes on each side of a piece that its caller should give to apply(), at least.
+  static constexpr size_t kContextBytes = 64UL * 1024;
+  /// Each rule may scan each spelling of an event this number of times, for each alphabet. All rules share a
   /// reserve for patterns with dense matches.
   static constexpr uint64_t kScansPerRule = 32;
   static constexpr uint64_t kScansReserve = 64;
@@ -56,12 +59,15 @@ class Filter {
   /// `event` has no newline at its end.
   Outcome apply(ByteView event) const { return apply(event, 0, event.size()); }
   /// Filters the bytes [first, last) of `line`, which are a piece of an oversize line. Masks search all of `line`, so
-  /// they find a secret that lies in two pieces.
-  Outcome apply(ByteView line, size_t first, size_t last) const;
+  /// they find a secret that lies in two pieces. If `open`, the line continues behind `line`, so masks also replace an
+  /// incomplete match at its end.
+  Outcome apply(ByteView line, size_t first, size_t last, bool open = false) const;
   /// Filters an event that is stored with escapes. Patterns search both forms. `masked` is the escaped form.
   Outcome apply_escaped(ByteView original, Escape escape) const;
   /// The same for any line that is made of an event (line_form.h). Sets `form.removed`.
   Outcome apply(LineForm& form) const;
+  /// Returns false if no mask has an anchor, so that the caller need not find the texts of a form.
+  bool searches_texts() const;
   /// Applies only the masks, to a value that is no event of its own.
   Outcome mask(ByteView value) const;
   struct LineCounts {

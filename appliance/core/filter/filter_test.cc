@@ -51,13 +51,9 @@ TEST(Filter, keep_finds_a_text_at_each_depth_of_json_in_json) {
   }
 }
 
-TEST(Filter, keep_does_not_take_quoted_json_for_a_field) {
-  EXPECT_FALSE(keeps(R"("level":"error")", R"({"level":"info","m":"\u00f6 {\"level\":\"error\"}"})"));
-  EXPECT_FALSE(keeps(R"("level":"error")", R"({"m":"\u0022level\u0022:\u0022error\u0022"})"));
-}
-
-TEST(Filter, drop_does_not_decode_escapes) {
-  EXPECT_FALSE(made({{.drop = "Störung"}})->apply(R"({"m":"St\u00f6rung"})").dropped_by);
+TEST(Filter, keep_and_drop_search_embedded_json_as_masks_do) {
+  EXPECT_TRUE(keeps(R"("level":"error")", R"({"log":"{\"level\":\"error\"}"})"));
+  EXPECT_TRUE(made({{.drop = "Störung"}})->apply(R"({"m":"St\u00f6rung"})").dropped_by);
 }
 
 TEST(Filter, only_the_group_secret_narrows_a_mask) {

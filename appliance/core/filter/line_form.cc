@@ -88,6 +88,7 @@ Extent extent_in(ByteView text, ByteView part) {
 void LineForm::reset(ByteView text, Extent piece) {
   original = text;
   event = piece;
+  open = false;
   line.clear();
   parts.clear();
   texts.clear();
@@ -131,13 +132,6 @@ std::string LineForm::without_removed(ByteView bytes) const {
 
 void append_unchanged(std::string& out, ByteView bytes) {
   out.append(bytes);
-}
-
-bool searches_texts(const Filter& filter) {
-  LineForm empty;
-  empty.reset("", {});
-  filter.apply(empty);
-  return empty.texts_searched;
 }
 
 std::string masked_line(LineForm& form, std::vector<Secret> in_line) {

@@ -42,10 +42,10 @@ struct LineForm {
 
   ByteView original;
   Extent event;
-  std::string line;  // without a newline
+  bool open = false;  // the text continues behind `original` (Filter::apply())
+  std::string line;   // without a newline
   std::vector<Part> parts;
   std::vector<Text> texts;
-  bool texts_searched = false;  // set by Filter
   bool names_category = false;  // a dropped event is counted under its category, so it needs `removed`, too
   Extent base64;                // in `line`
   /// The secrets of `original`, sorted. Filter adds to those that the caller knows from an earlier piece.
@@ -54,9 +54,6 @@ struct LineForm {
 
 /// The Escape of bytes that the line has as they are.
 void append_unchanged(std::string& out, ByteView bytes);
-
-/// Returns false if no mask has an anchor, so that the caller need not find the texts.
-bool searches_texts(const Filter& filter);
 
 /// Returns the line without `form.removed` and without its own secrets. Adds the latter to `form.removed`.
 std::string masked_line(LineForm& form, std::vector<Secret> in_line);

@@ -1,33 +1,19 @@
 #include "core/filter/mask.h"
 
 #include <algorithm>
+#include <iterator>
 
 #include "base/base64.h"
 #include "core/filter/json_strings.h"
-#include "core/filter/pattern_tokens.h"
-#include "core/filter/wide_text.h"
 
 namespace ph::filter {
 namespace {
 
-/// The syslog input repeats a message that is no UTF-8 as `base64`. `bytesValue` occurs in the JSON of OTLP.
-bool is_base64_key(ByteView key) {
-  return key == "base64" || key == "bytesValue";
-}
-
-const Prefilter& base64_keys() {
-  static const Prefilter kKeys(R"("b(?:ase64"|ytesValue"))");
-  return kKeys;
-}
-
-bool is_anchor(const Token& token) {
-  return token.text == "^" || token.text == "$" || token.text == "\\A" || token.text == "\\z";
-}
-
 class MaskSearch {
  public:
-  MaskSearch(const Pattern& pattern, const Replacement& replacement, LineViews& views, MaskState& state)
-      : pattern_(pattern), replacement_(replacement), views_(views), line_(views.line()), state_(state) {}
+  MaskSearch(const RulePattern& rule, const Pattern& pattern, const Replacement& replacement, LineViews& views,
+             MaskState& state)
+      : rule_(rule), pattern_(pattern), replacement_(replacement), views_(views), line_(views.line()), state_(state) {}
 
   std::vector<Secret> run(uint64_t share) && {
     const bool hidden = std::ranges::any_of(views_.levels(), [this](const Unescaped& level) { return hides(level); });
@@ -102,8 +88,8 @@ class MaskSearch {
     const std::vector<Extent>& strings = views_.strings();
     for (size_t i = 0; i < strings.size() && strings[i].begin < state_.unsearched; ++i) {
       if (strings[i].end <= from) continue;
-      const bool base64 = views_.may_have_base64() && i > 0 && is_base64_key(strings[i - 1].of(line_)) &&
-                          !(state_.skip_last_base64 && i + 1 == strings.size());
+      const bool base64 =
+          searches_base64() && views_.is_base64(i) && !(state_.skip_last_base64 && i + 1 == strings.size());
       if (!base64 || !search_base64(strings[i])) search_string({std::max(from, strings[i].begin), strings[i].end});
     }
   }
@@ -124,12 +110,15 @@ class MaskSearch {
     }
   }
 
+  /// search_base64() tries both alphabets, so only the search for the first one calls it.
+  bool searches_base64() const { return pattern_.alphabet == Alphabet::bytes || !views_.readings_of(rule_)[0]; }
+
   /// Returns true if the bytes of the string have a secret.
   bool search_base64(Extent string) {
-    const std::string bytes = security::base64_decode(Unescaped(string.of(line_)).text()).value_or("");
+    const std::string bytes = views_.base64_bytes(string);
     LineViews views(bytes, views_.clues());
     MaskState state{.budget = state_.budget, .size_max = state_.size_max};
-    std::vector<Secret> secrets = find_secrets(pattern_, replacement_, views, state, 0);
+    std::vector<Secret> secrets = find_secrets(rule_, replacement_, views, state, 0);
     state_.budget = state.budget;
     if (state.unsearched != SIZE_MAX) overrun_at(string.begin);
     if (!secrets.empty()) add(string, security::base64_encode(replace(bytes, secrets, state_.size_max)));
@@ -227,6 +216,7 @@ class MaskSearch {
     });
   }
 
+  const RulePattern& rule_;
   const Pattern& pattern_;
   const Replacement& replacement_;
   LineViews& views_;
@@ -235,60 +225,46 @@ class MaskSearch {
   std::vector<Secret> secrets_;
 };
 
-}  // namespace
-
-ClueSet::Buckets FilterClues::add(const Pattern& pattern, bool mask) {
-  if (mask && base64_keys == 0) base64_keys = set.add(filter::base64_keys().clues());
-  if (mask && std::ranges::any_of(tokens_of(pattern.whole.pattern()), is_anchor)) anchored_mask = true;
-  return set.add(pattern.prefilter.clues());
+void add_secrets(std::vector<Secret>& to, std::vector<Secret> more) {
+  if (more.empty()) return;
+  if (to.empty()) return to.swap(more);
+  std::ranges::move(more, std::back_inserter(to));
+  join_overlaps(to);
 }
 
-LineViews::LineViews(ByteView line, const FilterClues& clues)
-    : line_(line),
-      clues_(clues),
-      found_(clues.set.scan(line)),
-      may_have_base64_((found_ & clues.base64_keys) != 0 && base64_keys().may_match(line)),
-      wide_(has_wide_text(line)) {
-  for (ByteView text = line; levels_.size() < kLevelsMax && text.contains('\\'); text = levels_.back().text()) {
-    Unescaped next(text, &memory_);
-    if (!next.has_escapes()) break;
-    // Only a clue with an escaped character is new.
-    const Extent escaped = next.escaped_part();
-    const size_t before = std::min(escaped.begin, ClueSet::kWidth - 1);
-    found_ |= clues.set.scan(next.text().substr(escaped.begin - before, before + escaped.size() + ClueSet::kWidth - 1));
-    levels_.push_back(std::move(next));
+/// A line is cut in the middle of a card number. `\d{16}` does not match its first digits, so they would be sent.
+void add_open_secrets(const Pattern& pattern, const Replacement& replacement, const LineViews& views,
+                      std::vector<Secret>& to) {
+  if (const auto secret = pattern.open_secret(views.line()))
+    add_secrets(to, {{secret->begin, secret->end, replacement.text}});
+  for (size_t level = 0; level < views.levels().size(); ++level) {
+    const auto secret = pattern.open_secret(views.levels()[level].text());
+    const Extent place = secret ? views.in_line(level, *secret) : Extent{};
+    if (secret) add_secrets(to, {{place.begin, place.end, replacement.in_json}});
   }
 }
 
-const std::pmr::vector<Unescaped>& LineViews::with_escaped_quotes() {
-  for (size_t level = quoted_.size(); level < levels_.size(); ++level)
-    quoted_.emplace_back(level == 0 ? line_ : levels_[level - 1].text(), &memory_, R"("\)");
-  return quoted_;
-}
+}  // namespace
 
-Extent LineViews::in_line(size_t level, Extent part) const {
-  for (size_t left = level + 1; left > 0; --left) part = levels_[left - 1].to_source(part);
-  return part;
-}
-
-const std::vector<Extent>& LineViews::strings() {
-  if (!strings_) strings_ = json_strings(line_);
-  return *strings_;
-}
-
-std::vector<Secret> find_secrets(const Pattern& pattern, const Replacement& replacement, LineViews& views,
+std::vector<Secret> find_secrets(const RulePattern& pattern, const Replacement& replacement, LineViews& views,
                                  MaskState& state, uint64_t share) {
-  std::vector<Secret> secrets = MaskSearch(pattern, replacement, views, state).run(share);
-  if (!views.wide()) return secrets;
-  const std::string narrow = without_zeros(views.line());
-  LineViews narrow_views(narrow, views.clues());
-  MaskState narrow_state{.budget = state.budget, .size_max = state.size_max};
-  std::vector<Secret> found = MaskSearch(pattern, replacement, narrow_views, narrow_state).run(0);
-  state.budget = narrow_state.budget;
-  state.unsearched = std::min(state.unsearched, narrow_state.unsearched);  // its place in the line is no earlier
-  widen(found, views.line());
-  secrets.insert(secrets.end(), found.begin(), found.end());
-  join_overlaps(secrets);
+  std::vector<Secret> secrets;
+  for (const Pattern* const compiled : views.readings_of(pattern)) {
+    if (!compiled) continue;
+    add_secrets(secrets, MaskSearch(pattern, *compiled, replacement, views, state).run(share));
+    if (state.open) add_open_secrets(*compiled, replacement, views, secrets);
+  }
+  for (const auto& spelling : views.spellings()) {
+    MaskState inner = state;
+    inner.unsearched = SIZE_MAX;
+    std::vector<Secret> found = find_secrets(pattern, replacement, spelling->views, inner, share);
+    state.budget = inner.budget;
+    if (inner.unsearched != SIZE_MAX)
+      state.unsearched = std::min(state.unsearched, spelling->decoded.to_source(inner.unsearched));
+    for (Secret& secret : found) secret = spelling->decoded.to_source(std::move(secret));
+    join_overlaps(found);  // two secrets may have parts of one character
+    add_secrets(secrets, std::move(found));
+  }
   return secrets;
 }
 

@@ -10,7 +10,7 @@
 namespace ph::filter {
 
 /// Returns `pattern` with `(?:x|\z)` for each character, class and assertion x. Groups and priorities stay the same.
-/// `pattern` must be valid for RE2 in Latin-1 mode.
+/// `pattern` must be valid for RE2.
 std::string partial_pattern(ByteView pattern);
 
 /// Returns the part of partial_pattern() that a match passes before its group `secret`, without the alternatives that

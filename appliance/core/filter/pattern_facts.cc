@@ -8,6 +8,7 @@
 #include <map>
 #include <span>
 
+#include "core/filter/byte_regex.h"
 #include "core/filter/pattern_tokens.h"
 
 namespace ph::filter {
@@ -78,8 +79,10 @@ PartFacts repetition(const PartFacts& part, ByteView count) {
 
 class FactReader {
  public:
-  explicit FactReader(std::span<const Token> tokens)
-      : rest_(tokens), may_fold_(std::ranges::any_of(tokens, [](const Token& token) {
+  FactReader(std::span<const Token> tokens, Alphabet alphabet)
+      : rest_(tokens),
+        unicode_(alphabet == Alphabet::unicode),
+        may_fold_(std::ranges::any_of(tokens, [](const Token& token) {
           return !token.atom && !token.text.contains('<') && token.text.contains('i');
         })) {}
 
@@ -128,30 +131,36 @@ class FactReader {
     // The class covers all flags, so their scope does not matter.
     if (is_new) known->second = class_of("(?s)" + text) | (may_fold_ ? class_of("(?i)" + text) : ByteClass());
     const ClassSequence one = {known->second};
-    return {one, one, true, {one}, 1};
+    const bool may_be_longer = unicode_ && known->second[0x80];
+    return {one, one, !may_be_longer, {one}, 1};
   }
 
-  static ByteClass class_of(const std::string& atom) {
-    const RE2 pattern(atom, RE2::Latin1);
+  /// An atom that can match any character of several bytes gets all bytes above ASCII.
+  ByteClass class_of(const std::string& atom) const {
+    const RE2 pattern(atom, unicode_ ? on_characters() : on_bytes());
+    std::string least, greatest;
+    const bool multibyte = unicode_ && (!pattern.PossibleMatchRange(&least, &greatest, 8) || greatest.empty() ||
+                                        static_cast<uint8_t>(greatest[0]) >= 0x80);
     ByteClass out;
     for (size_t value = 0; value < out.size(); ++value) {
       const auto byte = static_cast<char>(value);
-      out[value] = !pattern.ok() || RE2::FullMatch({&byte, 1}, pattern);
+      out[value] = !pattern.ok() || (unicode_ && value >= 0x80 ? multibyte : RE2::FullMatch({&byte, 1}, pattern));
     }
     return out;
   }
 
   std::span<const Token> rest_;
+  bool unicode_;
   bool may_fold_;
   std::map<std::string, ByteClass> classes_;
 };
 
 }  // namespace
 
-PatternFacts facts_of(ByteView pattern) {
+PatternFacts facts_of(ByteView pattern, Alphabet alphabet) {
   if (pattern.contains(R"(\Q\E)")) return {};  // it has no token, so `a+\Q\E?` would look like `a+?`
   const std::vector<Token> tokens = tokens_of(pattern);
-  return FactReader(tokens).read();
+  return FactReader(tokens, alphabet).read();
 }
 
 double frequency(const ByteClass& bytes) {

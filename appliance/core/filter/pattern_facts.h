@@ -3,6 +3,7 @@
 #pragma once
 
 #include <bitset>
+#include <cstdint>
 #include <vector>
 
 #include "base/bytes.h"
@@ -18,8 +19,11 @@ struct PatternFacts {
   size_t size_min = 0;
 };
 
-/// `pattern` must be valid for RE2 in Latin-1 mode.
-PatternFacts facts_of(ByteView pattern);
+/// What an atom of a pattern matches: one byte, or one character of UTF-8.
+enum class Alphabet : uint8_t { bytes, unicode };
+
+/// `pattern` must be valid for RE2. For Unicode, it must be a result of unicode_pattern().
+PatternFacts facts_of(ByteView pattern, Alphabet alphabet = Alphabet::bytes);
 
 /// Returns an estimate of the share that a class has of the bytes of logs. It affects only the speed.
 double frequency(const ByteClass& bytes);

@@ -20,7 +20,7 @@ struct Token {
   std::string partial() const { return atom ? "(?:" + text + R"(|\z))" : text; }
 };
 
-/// `pattern` must be valid for RE2 in Latin-1 mode.
+/// `pattern` must be valid for RE2.
 std::vector<Token> tokens_of(ByteView pattern);
 
 }  // namespace ph::filter

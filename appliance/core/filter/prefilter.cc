@@ -29,8 +29,8 @@ struct ByteRange {
 
 }  // namespace
 
-Prefilter::Prefilter(ByteView pattern) : sees_line_ends_(pattern.contains('$')) {
-  PatternFacts facts = facts_of(pattern);
+Prefilter::Prefilter(ByteView pattern, Alphabet alphabet) : sees_line_ends_(pattern.contains('$')) {
+  PatternFacts facts = facts_of(pattern, alphabet);
   size_min_ = facts.size_min;
   for (size_t value = 0; value < in_match_.size(); ++value) in_match_[value] = facts.bytes[value];
   for (ClassSequence& classes : facts.clues) {

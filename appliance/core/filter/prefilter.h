@@ -22,8 +22,8 @@ class Prefilter {
  public:
   /// Without clues, each range is a candidate.
   Prefilter() = default;
-  /// `pattern` must be valid for RE2 in Latin-1 mode.
-  explicit Prefilter(ByteView pattern);
+  /// Has the requirements of facts_of().
+  explicit Prefilter(ByteView pattern, Alphabet alphabet = Alphabet::bytes);
 
   /// Returns the first candidate in `range`. No match in `range` begins before it, or crosses its end.
   std::optional<Extent> find(ByteView text, Extent range) const;
@@ -34,6 +34,8 @@ class Prefilter {
   /// Returns true if neither `byte` nor a backslash can be in a match, and no assertion can tell them apart.
   bool ends_like_backslash(char byte) const;
   std::vector<ClassSequence> clues() const;
+  /// Returns false if each match is ASCII.
+  bool may_exceed_ascii() const { return clues_.empty() || in_match_[0x80]; }
   size_t size_min() const { return size_min_; }
 
  private:

@@ -22,16 +22,26 @@
 
 namespace ph::filter {
 
-/// The compiled pattern of a rule. Safe for all threads.
+/// The pattern of a rule, compiled for one alphabet. Safe for all threads.
 struct Pattern {
-  /// Only a mask has more than `whole` and `prefilter`. The caller checks whole.ok().
-  Pattern(const std::string& text, bool mask);
+  /// Only a mask has a `group` and `open`. For Unicode, `text` is a result of unicode_pattern(). The caller checks
+  /// whole.ok().
+  Pattern(const std::string& text, bool mask, Alphabet letters = Alphabet::bytes);
+
+  /// Returns true if the text has a match. Adds the cost to `scanned`.
+  bool matches(ByteView text, uint64_t& scanned) const;
+  /// Returns the bytes at the end of a text that are a secret if the text continues in a suitable way.
+  std::optional<Extent> open_secret(ByteView text) const;
 
   RE2 whole;
   Prefilter prefilter;
   std::optional<RE2> partial;  // nullopt if it is too large for RE2: then each search costs the rest of its text
   std::optional<RE2> lead;     // of lead_of_secret()
-  size_t group = 0;            // with the name `secret`; 0: the whole match
+  std::optional<RE2> open;     // `partial`, up to the end of the text
+  Alphabet alphabet;
+  bool whole_characters = false;   // for bytes: a part of a character is no match (names_characters())
+  std::vector<size_t> boundaries;  // for Unicode: the empty groups that stand for `\b`
+  size_t group = 0;                // with the name `secret`; 0: the whole match
 };
 
 /// Bytes that the searches in one event pass to RE2.
@@ -59,6 +69,7 @@ class SecretSearch {
   bool next_candidate();
   bool charge(size_t bytes);
   bool find(const EndIgnored& end_ignored);
+  bool has_word_boundaries();
   bool find_open_secret(Extent window, const EndIgnored& end_ignored);
   bool may_reach_group(Extent window);
   bool match(const RE2& pattern, ByteView text, Extent range, size_t groups);

@@ -3,7 +3,6 @@
 #include <algorithm>
 
 #include "base/json_text.h"
-#include "base/result.h"
 #include "codec/event/otlp_hints.h"
 #include "core/intake/json_parts.h"
 
@@ -55,12 +54,12 @@ void describe_otlp_record(filter::LineForm& form, ByteView fields) {
     if (member.starts_with(kAttributes)) add_string_values(form, member, of_scope);
     return true;
   };
-  const auto size = for_each_json_part(form.original, [&](ByteView member) {
+  // Another node can mark any line as a record. Its texts then end where it is no JSON.
+  for_each_json_part(form.original, [&](ByteView member) {
     if (member.starts_with(R"("body":)") || member.starts_with(kAttributes)) add_string_values(form, member, of_record);
     if (member.starts_with(R"("resource":)")) add_string_values(form, member, of_resource);
     return !member.starts_with(kScope) || for_each_json_part(member.substr(kScope.size()), in_scope).has_value();
   });
-  PH_ASSERT(size.has_value(), "the line of a record is a JSON object");
 }
 
 }  // namespace
@@ -96,10 +95,18 @@ std::string masked_member(const filter::Filter& filter, ByteView opening, ByteVi
 }
 
 void filter_otlp_records(const filter::Filter& filter, Lines& lines) {
-  if (filter::searches_texts(filter))
+  if (filter.searches_texts())
     filter_forms(filter, lines, describe_otlp_record);
   else
     apply_filter(filter, lines);
+}
+
+filter::Filter::Outcome filter_otlp_record(const filter::Filter& filter, ByteView line, ByteView fields) {
+  if (!filter.searches_texts() || !line.starts_with('{')) return filter.apply(line);
+  filter::LineForm form;
+  form.reset(line, {0, line.size()});
+  describe_otlp_record(form, fields);
+  return filter.apply(form);
 }
 
 void filter_bad_json(const filter::Filter& filter, Lines& lines) {

@@ -10,6 +10,8 @@ namespace ph::intake {
 
 /// As apply_filter(), for lines of read_otlp_logs(). Anchors of masks also match at the ends of each string value.
 void filter_otlp_records(const filter::Filter& filter, Lines& lines);
+/// The same for one record with its fields.
+filter::Filter::Outcome filter_otlp_record(const filter::Filter& filter, ByteView line, ByteView fields);
 
 /// Begins `form` with a record of a JSON body, which may be invalid. Its line lacks the white space between the parts.
 void describe_json_record(filter::LineForm& form, ByteView record);

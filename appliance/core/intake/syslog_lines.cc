@@ -82,6 +82,7 @@ SyslogLines::Line SyslogLines::make(const SyslogArrival& arrival, const filter::
                                     SyslogMessageState& state) {
   const syslog::Piece& piece = arrival.piece;
   form_.reset(piece.context, {piece.first, piece.last});
+  form_.open = !piece.has_end;
   if (json_)
     write_json(arrival);
   else

@@ -1,7 +1,9 @@
 #include "core/settings/filters.h"
 
+#include <algorithm>
+
+#include "core/event_routes/route_table.h"
 #include "core/filter/filter.h"
-#include "core/filter/non_ascii.h"
 
 namespace ph::settings {
 namespace {
@@ -18,13 +20,25 @@ Key<filter::Rule> replace_key() {
           "\"[card]\""};
 }
 
-/// A note, because a new warning would fail `config check --deny-warnings` for a configuration that a release accepts.
-void note_non_ascii(const filter::Rule& rule, const At& row, Diagnostics& out) {
-  for (const auto& [key, pattern] : {std::pair("keep", &rule.keep), {"drop", &rule.drop}, {"mask", &rule.mask}})
-    if (const auto pitfall = filter::non_ascii_pitfall(*pattern))
-      out.note(row.place(key),
-               "`" + std::string(key) + "` can match non-ASCII text wrongly: " + std::string(pitfall->cause),
-               std::string(pitfall->remedy));
+/// A datacenter has `keep = 'ERROR'` for its own logs. Applied to all events, it would discard most of what the
+/// gateways send. Applied only to its own, it would let events pass that the operator may have meant to stop.
+void check_drop_scope(const Settings& settings, const Route& route, const At& at, Diagnostics& out) {
+  const auto rule = std::ranges::find_if(
+      route.filters, [](const filter::Rule& each) { return !each.keep.empty() || !each.drop.empty(); });
+  if (rule == route.filters.end() || drops_all_events(settings, route)) return;
+  const std::string key = rule->keep.empty() ? "drop" : "keep";
+  const Place place = at.row("filter", static_cast<size_t>(rule - route.filters.begin())).place(key);
+  const bool enters =
+      settings.agent || !settings.inputs.empty() || !settings.receiver->lsd.empty() || !route.topics.empty();
+  if (!enters)
+    out.unsafe(place, "`" + key + "` would have no effect, because all events of its route come from other nodes",
+               "to apply it to them, add drop_scope = \"all\" to the [[route]]");
+  else if (!route.drop_scope)
+    out.unsafe(place,
+               "route " + route.name + " also takes the events of other nodes, and does not say whether `" + key +
+                   "` applies to them",
+               "add drop_scope = \"all\" to the [[route]], or drop_scope = \"local\" for only the events that enter at "
+               "this node");
 }
 
 }  // namespace
@@ -33,12 +47,10 @@ const Table<filter::Rule>& filter_table() {
   using filter::Rule;
   static const Table<Rule> table(
       "route.filter", true,
-      "Drops or redacts events that enter at this node, before they are stored or sent. The tables apply in their "
-      "order. "
-      "In one table, keep comes first, then drop, then mask. Each setting is a regular expression (RE2, on bytes), "
-      "which "
-      "searches the line or the MQTT payload. Events of other "
-      "nodes pass unchanged.",
+      "Drops or redacts the events of the route, before they are stored or sent. The tables apply in their order. In "
+      "one table, keep comes first, then drop, then mask. Each setting is a regular expression (RE2, with Unicode), "
+      "which searches the line or the MQTT payload. Masks also apply to the events of other nodes; for keep and drop, "
+      "see `route.drop_scope`.",
       {
           text("keep", &Rule::keep, "Drop the events that do not match.").like("'ERROR|WARN'"),
           text("drop", &Rule::drop, "Drop the events that match.").like("'GET /health'"),
@@ -47,6 +59,33 @@ const Table<filter::Rule>& filter_table() {
           replace_key(),
       });
   return table;
+}
+
+Key<Route> drop_scope_key() {
+  return choice<Route, std::optional<DropScope>, DropScope>(
+             "drop_scope", &Route::drop_scope, {{"local", DropScope::local}, {"all", DropScope::all}},
+             "The events to which `keep` and `drop` of the filters apply. local: those that enter at this node. all: "
+             "also those of other nodes. Required if the route has such a filter, and takes events from a link.")
+      .like("\"all\"");
+}
+
+bool takes_peer_events(const Settings& settings, const Route& route) {
+  return settings.receiver && !settings.receiver->link.empty() && (route.topics.empty() || !route.categories.empty());
+}
+
+bool drops_all_events(const Settings& settings, const Route& route) {
+  return route.drop_scope == DropScope::all || !takes_peer_events(settings, route);
+}
+
+bool is_better_replay_route(const std::vector<Route>& routes, size_t one, size_t other, std::string_view category) {
+  std::vector<route::Rule> rules;
+  rules.reserve(routes.size());
+  for (const Route& each : routes) rules.push_back({each.categories, each.topics});
+  const std::optional<size_t> selected = route::RouteTable(rules).of_category(category);
+  const auto rank = [&](size_t i) {
+    return std::pair(!routes[i].topics.empty() && routes[i].category == category, selected == i);
+  };
+  return rank(one) > rank(other);
 }
 
 void check_filters(const Settings& settings, const Route& route, const At& at, Diagnostics& out) {
@@ -71,17 +110,8 @@ void check_filters(const Settings& settings, const Route& route, const At& at, D
     else if (rule.replace && (rule.replace->contains("$1") || rule.replace->contains("\\1")))
       out.warning(row.place("replace"), "`replace` is written as it is, without groups",
                   "to keep a part of the match, put the rest into (?P<secret>...)");
-    if (made) note_non_ascii(rule, row, out);
   }
-  const bool has_link = settings.receiver && !settings.receiver->link.empty();
-  if (!has_link || (!route.topics.empty() && route.categories.empty())) return;
-  const bool enters =
-      settings.agent || !settings.inputs.empty() || !settings.receiver->lsd.empty() || !route.topics.empty();
-  const char* const hint = "write the filter at the nodes where these events enter";
-  if (enters)
-    out.warning(first, "events of other nodes pass this filter unchanged", hint);
-  else
-    out.error(first, "this filter would have no effect, because all events of its route come from other nodes", hint);
+  check_drop_scope(settings, route, at, out);
 }
 
 }  // namespace ph::settings

@@ -423,6 +423,7 @@ const Table<Route>& route_table() {
                "Member of JSON lines that has their own time: RFC 3339, or seconds, milliseconds, microseconds or "
                "nanoseconds since 1970. It applies where the lines enter, from files or from an [[input]].")
               .like(R"("timestamp")"),
+          drop_scope_key(),
       },
       {"spool", "filter"});
   return table;

@@ -84,6 +84,7 @@ struct Target {
   std::string name() const { return kind == Kind::files ? "files" : kind == Kind::mqtt ? "mqtt:" + text : text; }
   bool operator==(const Target&) const = default;
 };
+enum class DropScope : uint8_t { local, all };
 struct Route {
   std::string name;
   std::vector<std::string> categories;
@@ -97,7 +98,8 @@ struct Route {
   bool origin = false;
   std::vector<filter::Rule> filters{};
   uint32_t priority = 0;
-  std::string time_key{};  // member of JSON lines that has their time; empty: none
+  std::string time_key{};                 // member of JSON lines that has their time; empty: none
+  std::optional<DropScope> drop_scope{};  // see drops_all_events()
   bool is_default() const { return categories.empty() && topics.empty(); }
   bool operator==(const Route&) const = default;
 };

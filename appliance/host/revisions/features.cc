@@ -11,7 +11,9 @@ namespace {
 
 // tools/lint/formats.py reads the rows, so each member is a literal. A row has this form:
 //   .name = "filters", .since = "0.5.0", .key = "route.filter", .restricts_access = true
-constexpr std::initializer_list<Feature> kFeatures = {};
+constexpr Feature kFeatures[] = {
+    {.name = "scope of keep and drop", .since = "0.5.0", .key = "route.drop_scope", .restricts_access = true},
+};
 
 /// Returns true if the key at `path` below `at` exists, and has `value` unless that is empty. Searches each element of
 /// an array.

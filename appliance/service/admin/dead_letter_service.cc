@@ -300,20 +300,30 @@ bool DeadLetterService::take(Work& work, const port::DeadLetter& letter, port::W
     return false;
   }
   auto block = event::decode(letter.block);
-  const uint64_t events = block ? block->events : 0;
+  uint64_t events = block ? block->events : 0, filtered = 0;
   if (work.action == Action::retry) {
     spool::SegmentLog* log = parts_.log_of(letter.route, letter.target);
-    if (!log || !block || letter.block.size() > limits::kRecordMax) {
+    std::vector<std::pair<Slice, uint64_t>> records{{letter.block, events}};
+    if (intake::BlockGate* const gate = log && block ? parts_.gate_of(letter.route) : nullptr) {
+      const intake::BlockGate::Passed passed = gate->pass_again(*block);
+      records.clear();
+      for (const event::Block& part : passed.blocks) records.emplace_back(Slice(event::encode(part)), part.events);
+      filtered = passed.counts.dropped;
+      events -= filtered;
+    }
+    const auto too_long = [](const auto& record) { return record.first.size() > limits::kRecordMax; };
+    if (!log || !block || std::ranges::any_of(records, too_long)) {
       ++(log ? work.sum.failed : work.sum.no_target);
       return false;
     }
-    log->append(letter.block, events, now);
+    for (const auto& [record, count] : records) log->append(record, count, now);
     if (std::find(work.needs.begin(), work.needs.end(), log) == work.needs.end()) work.needs.push_back(log);
   }
   entries.put(key, std::string{'\x01', static_cast<char>(work.action)});
   work.gone[letter.route].insert(id);
   DeadLetterCounters& c = work.counted[letter.route];
   ++(work.action == Action::retry ? c.retried : c.dropped);
+  c.dropped_events += filtered;
   (work.action == Action::retry ? c.retried_events : c.dropped_events) += events;
   ++work.sum.letters;
   work.sum.events += events;

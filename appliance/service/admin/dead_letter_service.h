@@ -4,7 +4,8 @@
 // A letter that is sent again becomes a record of the retry log of its route and target (`retry_log_name`), with a new
 // position in a stream of its own, because its receiver refused the old position. Letter, log and counters change in
 // one commit, together with a mark. Then the letter is removed from its file, and afterwards the mark. So it is sent
-// again exactly once, also after a crash at any moment: a letter with a mark is only removed.
+// again exactly once, also after a crash at any moment: a letter with a mark is only removed. It passes the
+// present filters of its route, and the events that they drop count as removed.
 //
 //   GET   /api/v5/spool/dead-letters?route=R&limit=N       {data, meta}
 //   POST  /api/v5/spool/dead-letters/retry, .../drop       {"route": R or "", "ids": [...]} or {..., "all": true}
@@ -25,6 +26,7 @@
 #include <vector>
 
 #include "base/metrics.h"
+#include "core/intake/block_gate.h"
 #include "port/loop.h"
 #include "service/http/router.h"
 #include "store/commit/committer.h"
@@ -71,6 +73,8 @@ class DeadLetterService {
     std::string directory;  // <data_dir>/dead-letters
     /// The retry log of a route and target; null: not configured.
     std::function<spool::SegmentLog*(const std::string& route, const std::string& target)> log_of;
+    /// The gate of a route that has a retry log; null: it has no filters.
+    std::function<intake::BlockGate*(const std::string& route)> gate_of = [](const std::string&) { return nullptr; };
   };
   struct Choice {
     std::string route;  // empty: of every route

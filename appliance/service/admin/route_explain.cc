@@ -8,10 +8,12 @@
 #include "base/mask.h"
 #include "codec/event/block.h"
 #include "codec/mqtt/text.h"
-#include "core/agent/base_masks.h"
+#include "core/agent/base_filters.h"
 #include "core/agent/source_name.h"
 #include "core/agent/tree_rule.h"
 #include "core/event_routes/route_table.h"
+#include "core/intake/block_gate.h"
+#include "core/settings/filters.h"
 #include "core/settings/inputs.h"
 #include "service/admin/json_text.h"
 #include "service/admin/sample_events.h"
@@ -105,22 +107,45 @@ bool is_tailed(const Explanation& e) {
 }
 
 /// Returns the route with all filters that apply to the sample.
-settings::Route with_base_masks(settings::Route r, const Explanation& e) {
-  if (!is_tailed(e)) return r;
-  for (std::string& category : agent::base_categories(e.category)) {
+settings::Route with_base_filters(settings::Route r, const Explanation& e) {
+  const auto filters_of = [&e](std::string_view category) -> const std::vector<filter::Rule>* {
     Explanation base;
-    base.category = std::move(category);
+    base.category = category;
     explain_category(*e.settings, base);
-    if (!base.routes.empty()) agent::add_masks(r.filters, base.routes.front().route->filters);
-  }
+    return base.routes.empty() ? nullptr : &base.routes.front().route->filters;
+  };
+  if (is_tailed(e)) r.filters = agent::with_base_filters(e.category, r.categories, filters_of);
   return r;
 }
 
+/// Returns which filters apply to the events that a link brings; empty if the sample cannot come that way.
+std::string_view filters_of_peers(const settings::Route& r, const Explanation& e) {
+  if (e.kind != SampleKind::category || r.filters.empty() || !settings::takes_peer_events(*e.settings, r)) return {};
+  const auto only_masks = [](const filter::Rule& rule) { return rule.keep.empty() && rule.drop.empty(); };
+  return settings::drops_all_events(*e.settings, r) || std::ranges::all_of(r.filters, only_masks) ? "all" : "masks";
+}
+
+/// Returns the sample as it is stored if another node has sent it; nullopt if it is dropped.
+std::optional<std::string> line_of_peer(const settings::Route& r, const Explanation& e) {
+  event::Block block{.payload = Slice(e.line->ends_with('\n') ? *e.line : *e.line + "\n")};
+  block.id.last = block.payload.size();
+  std::vector<event::Block> kept{block};
+  if (const auto gate = intake::BlockGate::make(r.filters, settings::drops_all_events(*e.settings, r)))
+    kept = gate->pass(block).blocks;
+  std::string lines;
+  for (const event::Block& part : kept) lines.append(part.payload.view());
+  return lines.empty() ? std::nullopt : std::optional(lines.substr(0, lines.size() - 1));
+}
+
 std::string filter_lines(const settings::Route& own, const Explanation& e) {
-  const settings::Route r = with_base_masks(own, e);
+  const settings::Route r = with_base_filters(own, e);
   std::string out;
   for (size_t i = 0; i < r.filters.size(); ++i)
     out += fmt::format("    filter {}: {}\n", i + 1, printable(rule_text(r.filters[i])));
+  const std::string_view of_peers = filters_of_peers(r, e);
+  if (!of_peers.empty())
+    out += of_peers == "all" ? "    events of other nodes: all filters apply\n"
+                             : "    events of other nodes: only the masks apply\n";
   if (!e.line) return out;
   const SampleEvents sample = sample_events(e, r);
   out += "    read as: " + sample.read_as + "\n";
@@ -132,14 +157,28 @@ std::string filter_lines(const settings::Route& own, const Explanation& e) {
     else
       out += "    line: unchanged\n";
   }
+  if (!of_peers.empty()) {
+    const auto line = line_of_peer(r, e);
+    out += "    from another node: " +
+           (!line            ? "dropped"
+            : line == e.line ? "unchanged"
+                             : "masked: " + printable(*line)) +
+           "\n";
+  }
   return out;
 }
 
 void add_filters(const settings::Route& own, const Explanation& e, json::object& to) {
-  const settings::Route r = with_base_masks(own, e);
+  const settings::Route r = with_base_filters(own, e);
   json::array& rules = to["filters"].emplace_array();
   for (const filter::Rule& rule : r.filters) rules.emplace_back(rule_text(rule));
+  const std::string_view of_peers = filters_of_peers(r, e);
+  if (!of_peers.empty()) to["filters_of_peers"] = of_peers;
   if (!e.line) return;
+  if (!of_peers.empty()) {
+    const auto line = line_of_peer(r, e);
+    to["line_of_peers"] = line ? json::value(*line) : json::value(nullptr);
+  }
   const SampleEvents sample = sample_events(e, r);
   std::optional<std::string> kept;
   for (const SampleEvents::Event& each : sample.events)

@@ -65,6 +65,7 @@ struct RouteOptions {
   std::vector<filter::Rule> filters{};
   std::string node_name{};  // not empty: the blocks have origin details
   std::string time_key{};
+  std::vector<std::string> categories{};  // its patterns; empty for the default route
 };
 
 /// How a category's files are read.

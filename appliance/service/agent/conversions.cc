@@ -5,7 +5,7 @@
 #include <utility>
 
 #include "base/coding.h"
-#include "core/agent/base_masks.h"
+#include "core/agent/base_filters.h"
 #include "core/agent/tree_rule.h"
 #include "service/agent/agent_source.h"
 #include "service/agent/ledger.h"
@@ -84,10 +84,13 @@ void Conversions::choose(Generation& g) {
     rules = {tree.encoding.value_or(rules.encoding), tree.format.value_or(rules.format)};
   }
   if (g.settings.route) rules.filters = g.settings.route->filters;
+  const auto filters_of = [&](std::string_view category) -> const std::vector<filter::Rule>* {
+    if (category == g.category) return &g.settings.route->filters;
+    const auto route = parts_.options.route_of(category);
+    return route && *route < parts_.options.routes.size() ? &parts_.options.routes[*route].filters : nullptr;
+  };
   if (g.settings.route && parts_.tails(g))
-    for (const std::string& base : base_categories(g.category))
-      if (const auto route = parts_.options.route_of(base); route && *route < parts_.options.routes.size())
-        add_masks(rules.filters, parts_.options.routes[*route].filters);
+    rules.filters = with_base_filters(g.category, g.settings.route->categories, filters_of);
   const auto made = make(std::move(rules));
   PH_ASSERT(made.has_value(), "load() has checked the filters of each route");
   g.settings.conversion = *made;

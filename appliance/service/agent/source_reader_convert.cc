@@ -11,8 +11,6 @@
 namespace ph::agent {
 namespace {
 
-/// A mask searches this number of bytes on each side of a piece of an oversize line.
-constexpr size_t kMaskContext = kWindowMax;
 constexpr size_t kRotationsMax = 1000;  // files of a group; with more, a line is not joined over a rotation
 
 /// Returns up to `size` bytes before the cursor. They continue in the previous rotation of the file, if that exists.
@@ -67,6 +65,7 @@ SourceReader::Outcome SourceReader::read_converted(Cursor& c, port::File& file, 
   if (reading.conversion) {
     source.format = reading.conversion->rules.format;
     packing.filter = reading.conversion->filter.get();
+    source.has_filters = packing.filter != nullptr;
   }
   const size_t most = std::max(source.line_max + 1, limits::kBlockBytesMax);
   const bool looks_back = source.format != LogFormat::lines && (c.events.parts_before || c.read == 0);
@@ -135,12 +134,16 @@ Result<SourceReader::Read> SourceReader::converted_piece(Cursor& c, Taken& t, si
   text = std::string(without_line_marks(text, reading.encoding));
   if (const filter::Filter* const filter = reading.conversion->filter.get()) {
     PH_ASSIGN(port::File* const opened, file(*c.generation));
-    PH_ASSIGN(const std::string behind, port::read_range(*opened, c.read + size, continues ? kMaskContext : 0));
-    const std::string before = decoded(t.with_before(0), c.read - t.before), after = decoded(behind, c.read + size);
+    const size_t context = std::max<size_t>(parts_.options.line_max.value, filter::Filter::kContextBytes);
+    const size_t back = *c.in_oversize ? std::min<uint64_t>(c.read, context) : 0;
+    PH_ASSIGN(const std::string earlier, port::read_range(*opened, c.read - back, back));
+    PH_ASSIGN(const std::string behind, port::read_range(*opened, c.read + size, continues ? context : 0));
+    const std::string before = decoded(earlier, c.read - back), after = decoded(behind, c.read + size);
+    const bool open = continues && !after.contains('\n') && c.generation->final_size != c.read + size + behind.size();
     std::string line = before.substr(before.rfind('\n') + 1);
     const size_t first = line.size();
     line.append(text).append(after, 0, after.find('\n'));
-    filter::Filter::Outcome outcome = filter->apply(line, first, first + text.size());
+    filter::Filter::Outcome outcome = filter->apply(line, first, first + text.size(), open);
     if (outcome.dropped_by) {
       Read dropped = gap(c, c.read + size, {}, event::kPassedOver);
       dropped.filtered = {{dropped.batch.last, 1}};

@@ -148,15 +148,23 @@ Result<filter::Filter::Outcome> TailCopyReader::filter_piece(const Cursor& c, co
                                                              const filter::Filter& filter) {
   CopyPlace hint;
   std::string line;
-  PH_ASSIGN(const auto before, parts_.copy_files->find(*c.generation, frame.block.first - 1, hint));
-  if (before && before->frame.in_oversize && before->frame.window.end == frame.block.first) {
-    const ByteView bytes = before->frame.block.records.back().bytes;
-    line = bytes.substr(bytes.size() - std::min(bytes.size(), kWindowMax));
+  const size_t context = std::max<size_t>(parts_.options.line_max.value, filter::Filter::kContextBytes);
+  for (uint64_t at = frame.block.first; line.size() < context;) {
+    PH_ASSIGN(const auto before, parts_.copy_files->find(*c.generation, at - 1, hint));
+    if (!before || !before->frame.in_oversize || before->frame.window.end != at) break;
+    line.insert(0, before->frame.block.records.back().bytes);
+    at = before->frame.block.first;
   }
   const size_t first = line.size(), last = line.append(frame.block.records.front().bytes).size();
-  PH_ASSIGN(const auto after, parts_.copy_files->find(*c.generation, frame.window.end, hint));
-  if (after && frame.in_oversize) line.append(after->frame.block.records.front().bytes.substr(0, kWindowMax));
-  return filter.apply(line, first, last);
+  bool open = frame.in_oversize;
+  for (uint64_t at = frame.window.end; open && line.size() - last < context;) {
+    PH_ASSIGN(const auto after, parts_.copy_files->find(*c.generation, at, hint));
+    if (!after || after->frame.block.first != at || after->frame.window.end <= at) break;
+    line.append(after->frame.block.records.front().bytes);
+    open = after->frame.in_oversize;
+    at = after->frame.window.end;
+  }
+  return filter.apply(line, first, last, open);
 }
 
 }  // namespace ph::agent

@@ -1,5 +1,6 @@
 #include "service/consumers/replay_api.h"
 
+#include <algorithm>
 #include <boost/json.hpp>
 #include <utility>
 
@@ -51,7 +52,8 @@ class Replay : public std::enable_shared_from_this<Replay> {
  private:
   Result<> append(Result<Batch> batch, const Done& done) {
     if (!batch) return std::unexpected(std::move(batch).error());
-    PH_ASSIGN(spool::SegmentLog* const log, queues_.log_of(target_));
+    PH_ASSIGN(const ReplayQueue queue, queues_.queue_of(target_));
+    spool::SegmentLog* const log = queue.log;
     if (!log) ++context_.consumers.counters().replay_waits;
     if (!log || *writing_) {
       held_ = std::move(*batch);
@@ -61,7 +63,9 @@ class Replay : public std::enable_shared_from_this<Replay> {
     if (const settings::Files* const files = context_.files_in_use();
         files && settings::options_of(*files, target_.category).envelope)
       batch->lines = envelope_payloads(batch->lines);
-    PH_ASSIGN(const std::vector<event::Block> blocks, blocks_of(Slice(std::move(batch->lines))));
+    const uint64_t filtered_before = filtered_;
+    PH_ASSIGN(const std::vector<event::Block> blocks, blocks_of(Slice(std::move(batch->lines)), queue.gate));
+    batch->events -= std::min(batch->events, filtered_ - filtered_before);
     PH_ASSIGN(const uint64_t before, events_replayed(context_.store, *log));
     std::string total;
     put_varint(total, before + batch->events);
@@ -77,12 +81,11 @@ class Replay : public std::enable_shared_from_this<Replay> {
     return {};
   }
 
-  Result<std::vector<event::Block>> blocks_of(Slice lines) {
+  Result<std::vector<event::Block>> blocks_of(Slice lines, intake::BlockGate* gate) {
     std::vector<event::Block> out;
     while (!lines.empty()) {
       const size_t size = block_size(lines.view());
-      if (size > limits::kRecordMax - kBlockHeadMax) return fail(errors::conflict, "a line is too long for a record");
-      event::Block& block = out.emplace_back();
+      event::Block block;
       block.category = target_.category;
       block.id = {context_.node, stream_, offset_, offset_ + size};
       block.payload = lines.sub(0, size);
@@ -90,6 +93,14 @@ class Replay : public std::enable_shared_from_this<Replay> {
       block.accepted_at = context_.loop.wall_now();
       offset_ += size;
       lines = lines.sub(size);
+      intake::BlockGate::Passed passed =
+          gate ? gate->pass_again(block) : intake::BlockGate::Passed{{std::move(block)}, {}};
+      filtered_ += passed.counts.dropped;
+      for (event::Block& part : passed.blocks) {
+        if (part.payload.size() > limits::kRecordMax - kBlockHeadMax)
+          return fail(errors::conflict, "a line is too long for a record");
+        out.push_back(std::move(part));
+      }
     }
     return out;
   }
@@ -98,6 +109,7 @@ class Replay : public std::enable_shared_from_this<Replay> {
     events_ += batch.events;
     context_.consumers.counters().replayed_events += batch.events;
     boost::json::object line{{"position", batch.position}, {"events", events_}};
+    if (filtered_ > 0) line["filtered"] = filtered_;
     add_losses(batch, line);
     if (!batch.notes.empty()) line["notes"] = boost::json::value_from(batch.notes);
     if (batch.at_end)
@@ -125,6 +137,7 @@ class Replay : public std::enable_shared_from_this<Replay> {
   std::optional<Batch> held_;  // for which the log had no room
   uint64_t offset_ = 0;
   uint64_t events_ = 0;
+  uint64_t filtered_ = 0;
   bool begun_ = false;
 };
 
@@ -137,7 +150,7 @@ Result<> begin_replay(const Context& context, Streams& streams, const ReplayQueu
   if (!query.find("since") && !query.find("after"))
     return fail(errors::bad_request, "a replay needs a beginning: since or after");
   ReplayTarget target{request.call.category, query.find("route") ? *query.find("route") : "", *query.find("to")};
-  PH_TRY(queues.log_of(target));
+  PH_TRY(queues.queue_of(target));
   PH_TRY(streams.check_room(*exchange));
   PH_ASSIGN(BatchSource source, request.read(context));
   const auto replay = std::make_shared<Replay>(context, queues, writing, std::move(target), std::move(source));

@@ -3,9 +3,9 @@
 //   POST /api/v5/events/{category}/replay?to=&route=&after=&since=&until=
 //
 // The lines become new events of this node in the retry log of the route and target, so no receiver takes them for
-// duplicates, and no other target gets them. The response has a JSON line for each batch that is on disk there:
-// {"position", "events"} with the sum so far, "notes", and the fields of add_losses(); or {"error"}. A replay ends when
-// its client leaves.
+// duplicates, and no other target gets them. They pass the filters of that route. The response has a JSON line for each
+// batch that is on disk there: {"position", "events", "filtered"} with the sums so far, "notes", and the fields of
+// add_losses(); or {"error"}. A replay ends when its client leaves.
 //
 // Store key c/replayed/<name of the log>: varint, the replayed events in this log since it was made.
 #pragma once
@@ -13,6 +13,7 @@
 #include <functional>
 #include <string>
 
+#include "core/intake/block_gate.h"
 #include "service/consumers/streams.h"
 #include "store/spool/segment_log.h"
 
@@ -27,10 +28,16 @@ struct ReplayTarget {
   std::string target;
 };
 
+/// Valid until the loop continues.
+struct ReplayQueue {
+  spool::SegmentLog* log = nullptr;   // null while it has no room
+  intake::BlockGate* gate = nullptr;  // of its route; null: it has no filters
+};
+
 struct ReplayQueues {
   commit::Committer& committer;
-  /// Returns the log for a target, valid until the loop continues; null while it has no room. Errors: consumer.*.
-  std::function<Result<spool::SegmentLog*>(const ReplayTarget& target)> log_of;
+  /// Errors: consumer.*.
+  std::function<Result<ReplayQueue>(const ReplayTarget& target)> queue_of;
 };
 
 /// Returns the number of replayed events in a retry log. Errors: of the store.

@@ -4,6 +4,7 @@
 
 #include "base/coding.h"
 #include "base/stored_records.h"
+#include "core/settings/filters.h"
 
 namespace ph::relay {
 namespace {
@@ -27,6 +28,7 @@ Result<std::unique_ptr<EntryFilters>> EntryFilters::open(const settings::Setting
     auto made = filter::Filter::make(from.filters);
     if (!made) return fail("filter.invalid", "route " + from.name + ": " + made.error());
     route.filter = std::move(*made);
+    route.gate = intake::BlockGate::make(from.filters, settings::drops_all_events(settings, from));
   }
   return out;
 }
@@ -46,6 +48,14 @@ void EntryFilters::note(size_t route, const std::string& category, filter::Filte
   if (counts.dropped > 0) dropped[{route, category}] += counts.dropped;
 }
 
+std::vector<event::Block> EntryFilters::filter_block(size_t route, const event::Block& block, Dropped& dropped) {
+  intake::BlockGate::Passed passed = gate_of(route)->pass(block);
+  mask_overruns_ += passed.counts.overruns;
+  if (passed.counts.dropped > 0)
+    dropped[{route, block.category, std::string(block.id.origin.bytes())}] += passed.counts.dropped;
+  return std::move(passed.blocks);
+}
+
 bool EntryFilters::filter_message(size_t route, const std::string& category, Slice& payload, Dropped& dropped) {
   const filter::Filter* const filter = (*routes_)[route].filter.get();
   if (!filter) return true;
@@ -59,15 +69,15 @@ bool EntryFilters::filter_message(size_t route, const std::string& category, Sli
 std::function<void(bool)> EntryFilters::count(Dropped dropped, port::WriteBatch& entries) {
   if (dropped.empty()) return [](bool) {};
   for (const auto& [of, events] : dropped) {
-    Route& route = (*routes_)[of.first];
+    Route& route = (*routes_)[of.route];
     std::string value(1, kFilterCountVersion);
     put_varint(value, route.next += events);
     entries.put(route.key, std::move(value));
-    if (on_dropped_) on_dropped_(of.first, of.second, events);
+    if (on_dropped_) on_dropped_(of, events);
   }
   return [routes = routes_, dropped = std::move(dropped)](bool durable) {
     for (const auto& [of, events] : dropped) {
-      Route& route = (*routes)[of.first];
+      Route& route = (*routes)[of.route];
       if (durable)
         route.durable += events;
       else

@@ -1,4 +1,4 @@
-// EntryFilters: applies the filters of the routes to events that enter this node from the network, before they are
+// EntryFilters: applies the filters of the routes to events that reach this node from the network, before they are
 // stored, and counts the dropped ones. It belongs to one version of the routes. Event plane's loop. The agent filters
 // the lines of source files when it reads them (service/agent/conversions.h).
 //
@@ -15,6 +15,7 @@
 
 #include "base/result.h"
 #include "core/filter/filter.h"
+#include "core/intake/block_gate.h"
 #include "core/settings/settings.h"
 #include "port/keyed_store.h"
 
@@ -22,8 +23,14 @@ namespace ph::relay {
 
 class EntryFilters {
  public:
-  using Dropped = std::map<std::pair<size_t, std::string>, uint64_t>;  // events, by index of the route and category
-  using OnDropped = std::function<void(size_t route, const std::string& category, uint64_t events)>;
+  struct Flow {
+    size_t route = 0;  // an index
+    std::string category;
+    std::string origin{};  // the bytes of a node id; empty: this node
+    auto operator<=>(const Flow&) const = default;
+  };
+  using Dropped = std::map<Flow, uint64_t>;  // events
+  using OnDropped = std::function<void(const Flow& flow, uint64_t events)>;
 
   /// Errors: of the store, filter.invalid.
   static Result<std::unique_ptr<EntryFilters>> open(const settings::Settings& settings, port::KeyedStore& store);
@@ -36,6 +43,10 @@ class EntryFilters {
   void note(size_t route, const std::string& category, filter::Filter::LineCounts counts, Dropped& dropped);
   /// Filters whole lines, and reduces `events` by the dropped ones.
   void filter_lines(size_t route, const std::string& category, Slice& lines, uint64_t& events, Dropped& dropped);
+  /// Returns the gate for events that already are blocks; null if no filter applies to them.
+  intake::BlockGate* gate_of(size_t route) const { return (*routes_)[route].gate.get(); }
+  /// Returns the parts of a block from another node that the gate of its route keeps. Requires that gate.
+  std::vector<event::Block> filter_block(size_t route, const event::Block& block, Dropped& dropped);
   /// Masks the payload of a message. Returns false if the message is dropped.
   bool filter_message(size_t route, const std::string& category, Slice& payload, Dropped& dropped);
   /// Adds the new totals to the entries of a commit. Call the result with the success of that commit; the call may
@@ -54,6 +65,7 @@ class EntryFilters {
     std::string key;
     std::string node_name;
     std::shared_ptr<const filter::Filter> filter;  // null: the route has none
+    std::unique_ptr<intake::BlockGate> gate;
     uint64_t durable = 0;
     uint64_t next = 0;  // with the commits that have not ended
   };

@@ -47,9 +47,13 @@ void Tap::Waiting::part_done(const Result<>& part) {
   if (--parts == 0) done(outcome);
 }
 
-bool Tap::filter(size_t route, const Slice& payload, event::Block& block, EntryFilters::Dropped& dropped) const {
-  block.payload = payload;
-  return !filters_ || filters_->filter_message(route, routes_[route].category, block.payload, dropped);
+bool Tap::filter(size_t route, Unmasked& message, event::Block& block, EntryFilters::Dropped& dropped) const {
+  block.payload = message.payload;
+  if (message.properties) block.properties = *std::exchange(message.properties, std::nullopt);
+  if (!filters_ || !filters_->filter_of(route)) return true;
+  if (auto masked = intake::masked_properties(*filters_->filter_of(route), block.properties))
+    message.properties = std::exchange(block.properties, std::move(*masked));
+  return filters_->filter_message(route, routes_[route].category, block.payload, dropped);
 }
 
 /// Takes the topic and the properties from the message, and leaves its payload.
@@ -76,7 +80,8 @@ std::optional<event::Block> Tap::block_of(size_t route, port::Message message) c
     return std::nullopt;
   event::Block block = head_of(message);
   EntryFilters::Dropped not_counted;  // they were counted when the message was published
-  if (!block.stamp || !filter(route, message.payload, block, not_counted)) return std::nullopt;
+  Unmasked unmasked{message.payload};
+  if (!block.stamp || !filter(route, unmasked, block, not_counted)) return std::nullopt;
   if (filters_) block.node_name = filters_->node_name(route);
   block.category = routes_[route].category;
   return block;
@@ -122,9 +127,10 @@ void Tap::take(port::Message message, port::WriteBatch with, std::move_only_func
   FarParts far;
   bool copied = false;
   EntryFilters::Dropped dropped;
+  Unmasked unmasked{message.payload};
   for (size_t i : matching) {
     TapRoute& route = routes_[i];
-    if (!filter(i, message.payload, block, dropped)) continue;
+    if (!filter(i, unmasked, block, dropped)) continue;
     if (filters_) block.node_name = filters_->node_name(i);
     copied = copied || (route.copied && block.qos > 0);
     block.category = route.category;
@@ -189,9 +195,10 @@ bool Tap::pass_on(event::Block block, const std::string& topic, const std::strin
   std::vector<commit::Participant*> needs;
   EntryFilters::Dropped dropped;
   const Slice payload = block.payload;
+  Unmasked unmasked{payload};
   for (size_t i : takers) {
     seen_->mark(scope(routes_[i].name), kind, block.id, *marks);
-    if (!filter(i, payload, block, dropped)) continue;
+    if (!filter(i, unmasked, block, dropped)) continue;
     block.category = routes_[i].category;
     routes_[i].log->append(Slice(event::encode(block)), 1, block.accepted_at);
     needs.push_back(routes_[i].log);

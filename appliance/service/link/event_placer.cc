@@ -402,7 +402,43 @@ std::string EventPlacer::peer_of(const NodeId& sender) const {
 
 /// `whole`: no later part of `at` follows.
 bool EventPlacer::store(const event::Block& block, link::Range at, PlacedEvents& placed, bool whole) {
-  size_t route = options_.route_of(block.category);
+  const size_t route = options_.route_of(block.category);
+  const bool has_gate = options_.filters && options_.filters->gate_of(route);
+  if (!(has_gate ? append_filtered(route, block, at, placed, whole) : append(route, block, at, placed, whole)))
+    return false;
+  if (!block.gap) {
+    placed.counted.events += block.events;
+    placed.counted.bytes += block.payload.size();
+    using Arrival = port::TallySink::Arrival;
+    if (options_.tallies)
+      options_.tallies->arrived(block, block.events, placed.adopting ? Arrival::adopted : Arrival::stored);
+  }
+  return true;
+}
+
+/// Filters come after the search for copies, which compares the bytes as they were sent. A dropped event counts as
+/// arrived and has its mark, so it is dropped and counted once, and the path audit does not miss it.
+bool EventPlacer::append_filtered(size_t route, const event::Block& block, link::Range at, PlacedEvents& placed,
+                                  bool whole) {
+  EntryFilters::Dropped dropped;
+  const std::vector<event::Block> kept = options_.filters->filter_block(route, block, dropped);
+  for (const event::Block& part : kept) {
+    if (append(route, part, at, placed, whole && &part == &kept.back())) continue;
+    placed.counted.rejected += block.events - part.events;  // the sender gets all of `at` back
+    return false;
+  }
+  for (const auto& [flow, events] : dropped) placed.filtered[flow] += events;
+  if (!kept.empty() || !whole) return true;
+  if (std::exchange(placed.parts, 0) == 0) {
+    placed.end_here(at);
+  } else {  // the far acknowledgement must wait for the earlier parts of `at`
+    placed.follower = {};
+    follow(block, at, {.route = &options_.routes[route].name, .log = options_.routes[route].log}, placed);
+  }
+  return true;
+}
+
+bool EventPlacer::append(size_t route, const event::Block& block, link::Range at, PlacedEvents& placed, bool whole) {
   const IntakeRoute& to = options_.routes[route];
   placed.sync_first = placed.sync_first || !to.shares_syncs || block.qos == 2;
   if (options_.shares && (!to.log || to.files) &&
@@ -460,13 +496,6 @@ bool EventPlacer::store(const event::Block& block, link::Range at, PlacedEvents&
     IntakeCounters& direct = placed.direct[route];
     direct.events += block.gap ? 0 : block.events;
     direct.bytes += block.payload.size();
-  }
-  if (!block.gap) {
-    placed.counted.events += block.events;
-    placed.counted.bytes += block.payload.size();
-    using Arrival = port::TallySink::Arrival;
-    if (options_.tallies)
-      options_.tallies->arrived(block, block.events, placed.adopting ? Arrival::adopted : Arrival::stored);
   }
   return true;
 }

@@ -16,6 +16,7 @@
 #include "port/keyed_store.h"
 #include "port/loop.h"
 #include "port/tallies.h"
+#include "service/events/entry_filters.h"
 #include "service/events/intake_totals.h"
 #include "service/events/seen_events.h"
 #include "service/link/category_shares.h"
@@ -48,6 +49,7 @@ struct IntakeOptions {
   std::string name{};                                            // of this node
   port::TallySink* tallies = nullptr;
   std::vector<FormerRoute> former_routes{};
+  EntryFilters* filters = nullptr;  // null: there are none
 };
 
 /// A gap marker: events that a sender will never send, with the reason.
@@ -73,6 +75,7 @@ struct PlacedEvents {
   port::WriteBatch entries;
   IntakeCounters counted;
   IntakeTotals::ByRoute direct;
+  EntryFilters::Dropped filtered;
   std::vector<GapSeen> gaps;
   std::set<uint64_t> recut;  // positions of blocks that are counted
   SeenEvents::Marks marks;
@@ -135,6 +138,8 @@ class EventPlacer {
   void follow(const event::Block& block, link::Range at, const Copies& copies, PlacedEvents& placed);
   Result<> add_hop(event::Block& block, const PlacedEvents& placed) const;
   bool store(const event::Block& block, link::Range at, PlacedEvents& placed, bool whole);
+  bool append_filtered(size_t route, const event::Block& block, link::Range at, PlacedEvents& placed, bool whole);
+  bool append(size_t route, const event::Block& block, link::Range at, PlacedEvents& placed, bool whole);
   void count_duplicates(const event::Block& block, uint64_t events, PlacedEvents& placed) const;
   static void recut(const event::Block& block, link::Range at, PlacedEvents& placed);
   static void reject(PlacedEvents& placed, link::Range at, uint64_t events, std::string reason);

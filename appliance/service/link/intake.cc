@@ -54,6 +54,7 @@ struct Intake::Arrival {
   link::Range whole;
   std::vector<link::Range> fresh;
   std::move_only_function<void(bool)> done;  // of publish()
+  std::function<void(bool)> filtered;        // of EntryFilters::count()
 };
 
 Intake::Intake(IntakeOptions options, port::Loop& loop, port::KeyedStore& store, commit::Committer& committer,
@@ -214,6 +215,7 @@ bool Intake::enter(const std::shared_ptr<Arrival>& arrival, const link::Events& 
     dirty(key);
   }
   if (options_.seen) options_.seen->put(placed.marks, placed.entries);
+  if (!placed.filtered.empty()) arrival->filtered = options_.filters->count(std::move(placed.filtered), placed.entries);
   // The origin of a far event waits for each hop.
   const bool awaited = !arrival->may_wait || placed.sync_first || placed.wants_far;
   committer_.request_shared(placed.needs, std::move(placed.entries),
@@ -255,6 +257,7 @@ void Intake::committed(const std::shared_ptr<Arrival>& arrival, const Result<>& 
   const link::StreamKey& key = placed.key;
   const auto& client = arrival->client;
   totals_.committed(placed.counted, placed.direct, outcome.has_value());
+  if (arrival->filtered) arrival->filtered(outcome.has_value());
   if (!outcome) {
     streams_->abandon(key, arrival->fresh);
     for (const link::Range& r : arrival->fresh) far_acks_.abandon(key, r);

@@ -74,7 +74,8 @@ Result<> LinkInput::open_intake(const InputContext& context, const Parts& parts)
                         .peers = peers_.get(),
                         .name = context.settings.node.name,
                         .tallies = parts.tallies,
-                        .former_routes = parts.former_routes};
+                        .former_routes = parts.former_routes,
+                        .filters = &context.filters};
   intake_ = std::make_unique<Intake>(std::move(options), context.loop, context.store, context.committer, context.files);
   return intake_->load();
 }

@@ -29,6 +29,13 @@ uint64_t surplus_of(const std::vector<Finding>& findings) {
   return events;
 }
 
+uint64_t filtered_events(const FlowEntries& flow) {
+  uint64_t events = 0;
+  for (const Entry* entry : flow.entries)
+    if (entry->book->kind() == Book::Kind::log) events += (*entry)[Count::filter];
+  return events;
+}
+
 bool can_close(const Row& row) {
   return row.unknown > 0 || (row.state == State::unknown && row.unread_bytes > 0);
 }
@@ -146,6 +153,9 @@ std::optional<View> Auditor::view_of(const Flow& flow) {
     view.queued = totals.queued;
     view.drops = std::move(totals.drops);
   }
+  // A route that leads only to files has no queue whose totals would have the drops of its filters.
+  if (targets.files && view.drops.empty())
+    if (const uint64_t filtered = filtered_events(*entry->flow); filtered > 0) view.drops = {filtered};
   return view;
 }
 
