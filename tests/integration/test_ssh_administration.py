@@ -127,6 +127,9 @@ def test_a_wrong_file_is_named(gw):
     gw.apply(TLS + 'crl = "/etc/posthouse/tls/ca.crl"\n', "ca/ca.crt", "ca/gw.crt", "ca/gw.key", "ca/ca.crl")
     assert "pki revoke --serial" in gw.refused("config put ca.crl --no-confirm < twin/ca.crl", 2)
     assert "ca.clr has no effect" in gw.ssh("config put tls/ca.clr --no-confirm < ca/ca.crl")
+    assert "without tls.crl" not in gw.apply(TLS), "the list beside the CA still applies"
+    gw.ssh("config put lists/own.crl --no-confirm < ca/ca.crl")
+    gw.apply(TLS + 'crl = "/etc/posthouse/lists/own.crl"\n')
     assert "without tls.crl" in gw.apply(TLS)
     assert "no certificate of an authority" in gw.ssh("config put ca.crt --no-confirm < ca/a.crt")
     assert "8 MiB" in gw.refused("config put big < big", 2)
