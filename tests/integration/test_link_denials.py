@@ -142,3 +142,18 @@ def test_parking_ends_under_steady_traffic(shops, ack):
         sender.join()
     for category in "orders", "clicks":
         expect(far, category, len(sent))
+
+
+def test_a_stream_is_released_when_another_receiver_has_taken_its_denied_events(shops):
+    strict = receiver(shops, {"name": "shop-*", "categories": TYPO})
+    other = shops.net.node("other", receiver={}, routes=[{"name": "all", "to": ["files"]}], tls=shops.issue("other")).start()
+    edge = edge_of(shops, strict, {"addresses": [strict.link, other.link]})
+
+    def parks():
+        assert senders.post(edge, "/events/orders", b"0\n").status == 200
+        return "events_parked" in edge.log()
+    wait_until(parks, 60, edge.status)
+    edge.wait_idle()
+    other.stop()
+    assert senders.post(edge, "/events/clicks", b"0\n").status == 200
+    expect(strict, "clicks", 1)

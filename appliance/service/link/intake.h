@@ -111,6 +111,7 @@ class Intake : public commit::Participant {
   const std::deque<GapSeen>& gaps() const { return gaps_; }
   uint64_t adopted() const { return placer_.adopted(); }
   size_t streams() const { return streams_->size(); }
+  void end_denial(const link::StreamKey& key) { sessions_.end_denial(key); }
   const StreamSessions& sessions() const { return sessions_; }
 
  private:

@@ -364,7 +364,10 @@ class LinkServer::Session : public port::ConnectionHandler,
         commands_ = std::make_unique<CommandOutlet>(*node.commands, node.peers, node.desk, hello_.node, *connection_);
       if (!commands_ || !commands_->take(*channel)) protocol_error("a CHANNEL that is not valid");
     } else if (auto* park = std::get_if<link::Park>(&frame)) {
-      if (!parks || !parks->replace(*park)) protocol_error("a PARK that is not valid");
+      if (parks && parks->replace(*park))
+        server_.intake_.end_denial(key(park->stream));
+      else
+        protocol_error("a PARK that is not valid");
     } else if (auto* chosen = std::get_if<link::Heartbeat>(&frame)) {
       heartbeat = link::heartbeat_of(chosen->interval_ms);
     } else if (auto* ping = std::get_if<link::Ping>(&frame)) {

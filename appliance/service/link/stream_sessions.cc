@@ -155,6 +155,10 @@ void StreamSessions::release(const Key& key) {
   }
 }
 
+void StreamSessions::end_denial(const Key& key) {
+  if (const auto held = held_.find(key); held != held_.end()) held->second.reasons.denied = nullptr;
+}
+
 void StreamSessions::stored(const Key& key) {
   if (const auto released = released_.extract(key); released && released.mapped()) attempts_.erase(key.sender);
 }

@@ -87,6 +87,9 @@ class StreamSessions {
   /// Releases the streams for which `exists` returns false. Only an attempt shows whether a failing disk works again,
   /// and the sender pays for each. So after vain attempts, the streams of a sender take turns with growing pauses.
   void release(const std::function<bool(const HoldReasons&)>& exists, Instant now);
+  /// Lets the next release() free a stream that is held for a denied event. Call it for each PARK of the stream:
+  /// another receiver may take the parked event, and the list is then empty again before release() has looked at it.
+  void end_denial(const Key& key);
   /// Notes that events of the stream are durable.
   void stored(const Key& key);
   bool held(const Key& key) const { return held_.contains(key); }
