@@ -112,7 +112,7 @@ link::Resumed::Stream Intake::resume(const link::StreamKey& key, uint64_t settle
 
 bool Intake::check_resumed(const link::StreamKey& key, const link::Events& events) {
   if (events.checkpoint.end == 0) return true;
-  if (!has_session(key) && events.first < checkpoint(*streams_, closed_, options_.seen, key).end) return false;
+  if (!sessions_.any(key) && events.first < checkpoint(*streams_, closed_, options_.seen, key).end) return false;
   // A staged batch is stored without its checkpoint.
   if (events.attempt != 0 && room() && streams_->open_for(peer_of(key.sender), key)) {
     streams_->note(key, events.checkpoint);
@@ -371,12 +371,12 @@ void Intake::far_reached(const std::string& route, link::Range records) {
 void Intake::sweep_idle() {
   auto before = loop_.wall_now() - std::chrono::duration_cast<std::chrono::milliseconds>(options_.stream_ttl);
   for (const link::StreamKey& key : streams_->idle_since(before)) {
-    if (has_session(key)) continue;
+    if (sessions_.any(key)) continue;
     log_info("stream_forgotten", {{"sender", key.sender.hex()}, {"stream", key.stream.value}});
     forget(key);
   }
   for (const auto& [key, since] : std::map(closing_))
-    if ((!has_session(key) || loop_.now() - since >= kClosingFor) && !streams_->writing(key)) forget(key);
+    if ((!sessions_.any(key) || loop_.now() - since >= kClosingFor) && !streams_->writing(key)) forget(key);
   sessions_.sweep();
   sweep_->start(kSweepInterval, [this] { sweep_idle(); });
 }

@@ -80,8 +80,6 @@ class Intake : public commit::Participant {
   bool is_open(const link::StreamKey& key) const { return streams_->known(key) && !closing_.contains(key); }
 
   // For staged batches (staging.h).
-  // Returns true if a connected session sent events of the stream or asked about it.
-  bool has_session(const link::StreamKey& key) const { return sessions_.any(key) != nullptr; }
   /// Returns true if all of [first, last) is accepted.
   bool has(const link::StreamKey& key, uint64_t first, uint64_t last) const;
   /// Returns true if frames of the stream are accepted from this session; false after a HOLD, when the frame must be

@@ -120,7 +120,7 @@ void Staging::sweep() {
   std::vector<link::StreamKey> silent;
   port::WriteBatch heard;
   for (auto& [key, entries] : streams_) {
-    const bool has_session = intake_.has_session(key);
+    const bool has_session = intake_.sessions().any(key) != nullptr;
     int64_t last = 0;
     for (auto& [attempt, entry] : entries) {
       if (has_session && entry.durable && !entry.publishing) {
@@ -164,7 +164,7 @@ void Staging::drop_abandoned() {
     const bool at_rest = std::ranges::all_of(entries, [&](const auto& e) {
       return e.second.durable && !e.second.publishing && now - e.second.since >= kAskedAfter;
     });
-    if (at_rest && !intake_.has_session(key) && asked.contains({key.sender, key.target})) abandoned.push_back(key);
+    if (at_rest && !intake_.sessions().any(key) && asked.contains({key.sender, key.target})) abandoned.push_back(key);
   }
   for (const link::StreamKey& key : abandoned) sweep(key, "abandoned");
 }
