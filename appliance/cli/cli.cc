@@ -21,6 +21,7 @@
 #include "daemon/wait.h"
 #include "host/notify.h"
 #include "host/process_one.h"
+#include "host/revisions/found_config.h"
 #include "host/revisions/running_node.h"
 #include "io/api_socket.h"
 #include "io/cluster_keys_file.h"
@@ -52,8 +53,9 @@ std::string queue_decisions(const std::string& config) {
 }
 
 /// Applies the file as it is now to the running node. `text` is the configuration that the node was started with; keys
-/// that cannot change while it runs keep their values, and each reload names them again.
-Result<> reload_file(const std::string& path, const std::string& text, NodeConfig& sources) {
+/// that cannot change while it runs keep their values, and each reload names them again. Returns true if the file is
+/// the unsafe one that the node uses: then only the files that it names have an effect.
+Result<bool> reload_file(const std::string& path, const std::string& text, NodeConfig& sources) {
   if (path == "-") return fail(kReloadRefused, "the configuration came from standard input");
   PH_ASSIGN(const std::string fresh, io::read_config_text(path));
   settings::Outcome outcome = settings::parse(fresh, io::host_name());
@@ -65,7 +67,7 @@ Result<> reload_file(const std::string& path, const std::string& text, NodeConfi
   const std::string used = started ? settings::write_settings(*started) : std::string();
   const std::string waiting = join_texts(settings::restart_keys(used, *outcome.settings));
   if (!waiting.empty()) log_warn("reload_needs_restart", {{"changed", waiting}});
-  return {};
+  return outcome.errors() > 0 && sources.unsafe();
 }
 
 /// Applies the file. After an error nothing has changed, unless only the event plane failed: then agent, receiver,
@@ -83,16 +85,14 @@ void reload(const std::string& path, const std::string& text, Daemon& node, Node
     host::notify_reloaded();
     if (done) done(outcome ? std::string() : outcome.error().to_string());
   };
-  if (const auto begun = reload_file(path, text, sources); !begun) return end(begun, "nothing changed");
-  node.when_reloaded(
-      [end](const Result<>& outcome) { end(outcome, "agent, receiver, upstreams and routes keep their settings"); });
-}
-
-/// The settings in `text`, or everything that is wrong with them on standard error.
-std::optional<settings::Settings> parse(const std::string& text, const std::string& path) {
-  settings::Outcome outcome = settings::parse(text, io::host_name());
-  std::fputs(log_lines(outcome.to_string(path), host::journald_reads_stderr()).c_str(), stderr);
-  return std::move(outcome.settings);
+  const Result<bool> unsafe = reload_file(path, text, sources);
+  if (!unsafe) return end(std::unexpected(unsafe.error()), "nothing changed");
+  node.when_reloaded([end, path, unsafe = *unsafe](const Result<>& outcome) {
+    if (outcome && unsafe)
+      return end(fail(host::kStillUnsafe, path + " has errors of safety; only the files that it names were read again"),
+                 "certificates, lists and passwords are new");
+    end(outcome, "agent, receiver, upstreams and routes keep their settings");
+  });
 }
 
 }  // namespace
@@ -118,12 +118,23 @@ int run_node(const std::string& config, Supervisor& supervisor) {
   };
   auto text = io::read_config_text(config);
   if (!text) return failed(kInvalid, text.error());
-  auto settings = parse(*text, config);
-  if (!settings) return kInvalid;
+  settings::Outcome outcome = settings::parse(*text, io::host_name());
+  std::fputs(log_lines(outcome.to_string(config), host::journald_reads_stderr()).c_str(), stderr);
+  if (!outcome.settings) return kInvalid;
   const auto stored = io::read_position(*text);
   const auto start = stored.value_or(config::Position{});
-  if (start.used != 0)
-    settings = settings::parse(start.overlay.over(*text), io::host_name()).settings.value_or(*settings);
+  // An error of safety counts if it is in the file and in use. Those of the stored keys only raise the alarm.
+  bool unsafe = outcome.errors() > 0;
+  if (start.used != 0) {
+    outcome = settings::parse(start.overlay.over(*text), io::host_name());
+    unsafe = unsafe && outcome.errors() > 0;
+  }
+  std::optional<settings::Settings>& settings = outcome.settings;
+  PH_ASSERT(settings.has_value(), "read_position() has checked the stored keys");
+  host::FoundConfig found(settings->node.data_dir, config, *text);
+  if (unsafe && !found.has(*text))
+    return failed(kInvalid,
+                  {config::errors::invalid, config + " has errors of safety; `posthouse config check` lists them"});
   settings->api.socket = io::api_socket_to_serve(*settings);
   io::reserve_descriptors(connections_max(*settings) + io::kDescriptorReserve);
   log_configure(settings->log.level, host::journald_reads_stderr());
@@ -136,6 +147,7 @@ int run_node(const std::string& config, Supervisor& supervisor) {
   for (;;) {
     node = std::make_unique<Daemon>(*settings, queue_decisions(config));
     auto opened = node->open();
+    found.save();
     if (opened) break;
     node.reset();
     if (!may_wait(opened.error())) return failed(kFailed, opened.error());

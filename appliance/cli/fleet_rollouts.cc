@@ -12,6 +12,7 @@
 #include "cli/node_verb.h"
 #include "cli/verbs.h"
 #include "codec/json/read.h"
+#include "core/settings/unsafe.h"
 #include "host/fleet/agent.h"
 #include "host/fleet/operator_directory.h"
 #include "host/helper/command.h"
@@ -22,6 +23,7 @@
 #include "host/update/source.h"
 #include "io/text_file.h"
 #include "io/tls/fleet_keys.h"
+#include "service/admin/alarms.h"
 #include "service/admin/json_text.h"
 #include "service/fleet/api.h"
 #include "service/fleet/api_parts.h"
@@ -204,14 +206,40 @@ Result<std::string> withdrawal_text(std::string_view) {
   return "The plans are withdrawn. The gateways keep their state.\n";
 }
 
+/// Prints the alarms about unsafe files: those of this gateway, or those that a manager's gateways have reported. They
+/// stop no rollout, so its state does not show them.
+int print_unsafe_alarms(const RolloutOptions& o, bool of_gateways) {
+  constexpr size_t kGatewaysMax = 1000;
+  int code = kDone;
+  const std::string target = of_gateways ? list_target(fleet::kGatewaysPath, {{"trouble", "alarm"}}, kGatewaysMax)
+                                         : std::string(admin::kAlarmsPath);
+  const auto answer = ask_node(o, {.target = target}, code);
+  if (!answer) return code;
+  const auto document = fleet::parse_document(*answer);
+  if (!document) return report_error(kFailed, document.error());
+  const auto print = [](const boost::json::object& alarm, const std::string& detail) {
+    if (text_field(alarm, "code") != settings::kUnsafeAlarm) return;
+    fmt::print("critical {} {}: {}\n", settings::kUnsafeAlarm, printable(text_field(alarm, "about")),
+               printable(detail));
+  };
+  for_each_object(*document, "data", [&](const boost::json::object& row) {
+    if (!of_gateways) return print(row, text_field(row, "text"));
+    for_each_object(row, "alarms", [&](const boost::json::object& alarm) {
+      print(alarm, "on " + text_field(row, "name") + ", where `posthouse alarms` shows the remedy");
+    });
+  });
+  return kDone;
+}
+
 int show_rollouts(const RolloutOptions& o) {
   if (!o.group.empty()) return print_answer(o, {.target = rollout_path(o) + "/gateways"}, fleet::places_text);
   int code = kDone;
   const auto own = ask_node(o, {.target = std::string(fleet::kMemberPath)}, code);
   if (!own) return code;
-  if (const auto member = fleet::parse_document(*own); member && !text_field(*member, "upstream").empty())
-    return print_fields(o, *own);
-  return print_answer(o, {.target = fleet::kRolloutsPath}, fleet::rollouts_text);
+  const auto member = fleet::parse_document(*own);
+  const bool gateway = member && !text_field(*member, "upstream").empty();
+  code = gateway ? print_fields(o, *own) : print_answer(o, {.target = fleet::kRolloutsPath}, fleet::rollouts_text);
+  return code != kDone || o.json ? code : print_unsafe_alarms(o, !gateway);
 }
 
 Error reboot_machine() {

@@ -44,7 +44,7 @@ int print_converted(const std::string& toml, size_t notes, const std::string& pr
                          "nothing was written, because a configuration has at most 4 MiB; convert with empty files "
                          "of users and rules, then use `posthouse users import` and `posthouse acl import`"});
   const settings::Outcome parsed = settings::parse(toml, io::host_name());
-  if (parsed.settings) {
+  if (parsed.errors() == 0) {
     std::fputs(toml.c_str(), stdout);
     std::fputs(parsed.to_string("(output)").c_str(), stderr);
     if (notes > 0) fmt::print(stderr, "posthouse: {} in the output, marked `# {}:`\n", counted(notes, "note"), program);

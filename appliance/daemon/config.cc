@@ -11,6 +11,7 @@
 #include "core/settings/difference.h"
 #include "core/settings/scope.h"
 #include "core/settings/tree.h"
+#include "core/settings/unsafe.h"
 #include "host/helper/durable_file.h"
 #include "host/revisions/queues.h"
 #include "io/cluster_keys_file.h"
@@ -20,12 +21,18 @@
 namespace ph {
 namespace {
 
-/// Returns the settings, or the errors without their places: the operator has not seen the merged text.
-Result<settings::Settings> valid_settings(settings::Outcome outcome) {
+/// Returns the errors without their places: the operator has not seen the merged text.
+std::unexpected<Error> invalid_settings(const std::vector<settings::Diagnostic>& diagnostics) {
   std::vector<std::string> messages;
-  for (const settings::Diagnostic& d : outcome.diagnostics)
-    if (d.severity == settings::Severity::error) messages.push_back(d.message);
-  if (!outcome.settings || !messages.empty()) return fail(config::errors::invalid, join_texts(messages, "; "));
+  for (const settings::Diagnostic& d : diagnostics)
+    if (d.severity == settings::Severity::error) messages.push_back(d.unsafe ? d.message + ": " + d.hint : d.message);
+  return fail(config::errors::invalid, join_texts(messages, "; "));
+}
+
+/// Returns the settings, even if they are unsafe.
+Result<settings::Settings> valid_settings(settings::Outcome outcome) {
+  settings::tolerate_unsafe(outcome);
+  if (!outcome.settings || outcome.errors() > 0) return invalid_settings(outcome.diagnostics);
   return std::move(*outcome.settings);
 }
 
@@ -56,6 +63,7 @@ NodeConfig::NodeConfig(Daemon& node, std::string file, const config::Position& s
       api_(node.assembly().storage().tables(), *this, applier_, coordinator_) {
   api_.add_routes(node.api_routes());
   node.monitor().set_config_alarms([this](std::vector<admin::Alarm>& to) { add_alarms(to); });
+  find_unsafe();
   compare_with_file(false);
   if (node.assembly().peers() && (joins() || node.assembly().storage().tables().shared())) {
     node.assembly().broker()->broker().hold_listeners();
@@ -64,13 +72,39 @@ NodeConfig::NodeConfig(Daemon& node, std::string file, const config::Position& s
 }
 
 Result<> NodeConfig::reload_file(std::string file, std::string queue_decisions) {
-  PH_ASSIGN(settings::Settings fresh, valid_settings(settings::parse(overlay_.over(file), io::host_name())));
+  settings::Outcome outcome = settings::parse(overlay_.over(file), io::host_name());
+  const std::vector<settings::Diagnostic> unsafe = settings::unsafe_errors(outcome);
+  PH_ASSIGN(settings::Settings fresh, valid_settings(std::move(outcome)));
+  if (!unsafe.empty() && settings::node_part(file) != settings::node_part(file_)) {
+    if (settings::parse(file, io::host_name()).errors() > 0) return invalid_settings(unsafe);
+    PH_TRY(refuse_new(unsafe));
+  }
   PH_TRY(node_.reload(std::move(fresh), std::move(queue_decisions)));
   const bool edited = !overlay_.keys.empty() && settings::cluster_keys(file) != settings::cluster_keys(file_);
   file_ = std::move(file);
+  find_unsafe();
   compare_with_file(edited || !conflict_.empty());
   applier_.retry();
   return {};
+}
+
+/// File and cluster keys change one after the other. If both are unsafe, the repair of the first must not fail at the
+/// errors of the second.
+Result<> NodeConfig::refuse_new(const std::vector<settings::Diagnostic>& unsafe) const {
+  for (const settings::Diagnostic& each : unsafe)
+    if (std::ranges::count(unsafe_, each.message, &settings::Diagnostic::message) == 0) return invalid_settings(unsafe);
+  return {};
+}
+
+void NodeConfig::find_unsafe() {
+  const std::string used = overlay_.over(file_);
+  unsafe_ = settings::unsafe_errors(settings::parse(used, io::host_name()));
+  if (used == file_ || unsafe_.empty()) return;
+  const std::vector<settings::Diagnostic> own = settings::unsafe_errors(settings::parse(file_, io::host_name()));
+  for (settings::Diagnostic& each : unsafe_) {
+    const auto same = std::ranges::find(own, each.message, &settings::Diagnostic::message);
+    each.place = same == own.end() ? settings::Place{} : same->place;
+  }
 }
 
 /// Reports keys of the file or of the overlay that have no effect. `edited`: the operator has changed cluster keys in
@@ -97,10 +131,19 @@ void NodeConfig::add_alarms(std::vector<admin::Alarm>& to) const {
     to.push_back({"configuration_failed", "configuration",
                   failure->text + "; remove the cause, or use `posthouse config skip` or `fast-forward`"});
   if (!conflict_.empty()) to.push_back({"configuration_not_applied", "cluster keys", conflict_});
+  constexpr size_t kShownMax = 20;  // the list of alarms has a limit, and other alarms must fit into it
+  for (size_t i = 0; i < std::min(unsafe_.size(), kShownMax); ++i) {
+    const settings::Diagnostic& each = unsafe_[i];
+    to.push_back({std::string(settings::kUnsafeAlarm),
+                  each.place.line > 0 ? fmt::format("posthouse.toml:{}:{}", each.place.line, each.place.column)
+                                      : fmt::format("cluster keys, error {}", i + 1),
+                  each.message + "; " + each.hint});
+  }
 }
 
 Result<NodeConfig::Checked> NodeConfig::prepare(const Step& step) const {
   settings::Outcome outcome = settings::parse(step.overlay.over(file_), io::host_name());
+  std::vector<settings::Diagnostic> unsafe = settings::unsafe_errors(outcome);
   io::check_files(outcome);
   PH_ASSIGN(settings::Settings fresh, valid_settings(std::move(outcome)));
   if (node_.assembly().events().changing())  // its queues are unknown meanwhile
@@ -117,15 +160,17 @@ Result<NodeConfig::Checked> NodeConfig::prepare(const Step& step) const {
                   fmt::format("unsent events of {0} would have no reader; choose --move-queued {0}=NEW_TARGET or "
                               "--drop-queued {0}",
                               queue.name()));
-  if (plan.moves.empty() && plan.drops.empty()) return Checked{std::move(fresh), {}};
-  return Checked{std::move(fresh), host::queues_document(std::to_string(node_.loop().random().next()), plan)};
+  if (plan.moves.empty() && plan.drops.empty()) return Checked{std::move(fresh), {}, std::move(unsafe)};
+  return Checked{std::move(fresh), host::queues_document(std::to_string(node_.loop().random().next()), plan),
+                 std::move(unsafe)};
 }
 
 Result<> NodeConfig::check(const Step& step) const {
-  PH_TRY(prepare(step));
-  return {};
+  PH_ASSIGN(const Checked checked, prepare(step));
+  return refuse_new(checked.unsafe);
 }
 
+/// A revision in the log is stored data, perhaps of the previous release. It applies even if it is unsafe.
 void NodeConfig::apply(const Step& step, table::Done done) {
   if (node_.stopping()) return;  // the next start applies it
   auto checked = prepare(step);
@@ -138,6 +183,7 @@ void NodeConfig::apply(const Step& step, table::Done done) {
           overlay_ = std::move(before);
           if (const auto back = reload_file(file_, {}); !back) node_.monitor().note_reload(back.error().to_string());
         }
+        find_unsafe();
         done(outcome);
       });
 }

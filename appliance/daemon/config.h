@@ -5,6 +5,7 @@
 #include <string>
 #include <vector>
 
+#include "core/settings/diagnostic.h"
 #include "daemon/daemon.h"
 #include "service/admin/config_api.h"
 
@@ -15,8 +16,10 @@ class NodeConfig final : public config::Target {
   /// The node was opened with the settings of `file` at the position `start`.
   NodeConfig(Daemon& node, std::string file, const config::Position& start);
 
-  /// Like Daemon::reload(), for a new text of posthouse.toml.
+  /// Like Daemon::reload(), for a new text of posthouse.toml. An unsafe text is refused, unless it is the one in use.
   Result<> reload_file(std::string file, std::string queue_decisions);
+  /// Returns true if the settings in use have errors of safety.
+  bool unsafe() const { return !unsafe_.empty(); }
 
   const std::string& name() const override { return name_; }
   const std::string& file() const override { return file_; }
@@ -29,16 +32,20 @@ class NodeConfig final : public config::Target {
   struct Checked {
     settings::Settings settings;
     std::string queue_decisions;
+    std::vector<settings::Diagnostic> unsafe;
   };
   Result<Checked> prepare(const Step& step) const;
+  Result<> refuse_new(const std::vector<settings::Diagnostic>& unsafe) const;
+  void find_unsafe();
   void compare_with_file(bool edited);
   void add_alarms(std::vector<admin::Alarm>& to) const;
 
   Daemon& node_;
   const std::string name_;
   std::string file_;
-  config::Overlay overlay_;  // in use, or being applied
-  std::string conflict_;     // between the file and the overlay; empty: none
+  config::Overlay overlay_;                   // in use, or being applied
+  std::string conflict_;                      // between the file and the overlay; empty: none
+  std::vector<settings::Diagnostic> unsafe_;  // of the settings in use; with a place only if they are in the file
   config::Applier applier_;
   config::Coordinator coordinator_;
   admin::ConfigApi api_;

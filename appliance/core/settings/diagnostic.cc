@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <tuple>
+#include <utility>
 
 namespace ph::settings {
 
@@ -29,7 +30,12 @@ void Diagnostics::note(Place place, std::string message, std::string hint) {
   if (notes_.size() < kMax) notes_.push_back({Severity::note, place, std::move(message), std::move(hint)});
 }
 
+void Diagnostics::unsafe(Place place, std::string message, std::string hint) {
+  if (unsafe_.size() < kMax) unsafe_.push_back({Severity::error, place, std::move(message), std::move(hint), true});
+}
+
 std::vector<Diagnostic> Diagnostics::take() {
+  for (Diagnostic& each : std::exchange(unsafe_, {})) list_.push_back(std::move(each));
   for (Diagnostic& each : notes_) list_.push_back(std::move(each));
   notes_.clear();
   std::sort(list_.begin(), list_.end(), [](const Diagnostic& a, const Diagnostic& b) {

@@ -14,8 +14,7 @@ struct Place {
   auto operator<=>(const Place&) const = default;
 };
 
-/// A note is advice about a configuration that an earlier release accepted without a warning. A new warning would fail
-/// `config check --deny-warnings` for an unchanged file.
+/// A note is a hint that is not about safety, and that `config check --deny-warnings` does not count.
 enum class Severity : uint8_t { error, warning, note };
 const char* severity_name(Severity severity);
 
@@ -40,14 +39,12 @@ class Diagnostics {
     add({Severity::error, place, std::move(message), std::move(hint)});
   }
   /// Reports an error in a file that could run, but would permit more than it says.
-  void unsafe(Place place, std::string message, std::string hint) {
-    ++errors_;
-    add({Severity::error, place, std::move(message), std::move(hint), true});
-  }
+  /// errors() does not count it, so that later checks and defaults are the same as without it (unsafe.h).
+  void unsafe(Place place, std::string message, std::string hint);
   void warning(Place place, std::string message, std::string hint = {}) {
     add({Severity::warning, place, std::move(message), std::move(hint)});
   }
-  /// Notes have a bound of their own, because too many diagnostics are an error.
+  /// Notes and errors of safety have bounds of their own, because too many diagnostics are an error.
   void note(Place place, std::string message, std::string hint = {});
   size_t errors() const { return errors_; }
   bool full() const { return list_.size() >= kMax; }
@@ -57,7 +54,7 @@ class Diagnostics {
  private:
   void add(Diagnostic d);
   std::vector<Diagnostic> list_;
-  std::vector<Diagnostic> notes_;
+  std::vector<Diagnostic> notes_, unsafe_;
   size_t errors_ = 0;
   size_t omitted_ = 0;
 };

@@ -44,7 +44,7 @@ struct NamedPlace {
 };
 
 struct Outcome {
-  std::optional<Settings> settings;     // only if there are no errors
+  std::optional<Settings> settings;     // only if there are no errors, or only errors of safety (unsafe.h)
   std::vector<Diagnostic> diagnostics;  // errors and warnings, sorted by place
   std::vector<NamedFile> files;
   std::vector<NamedPlace> places;

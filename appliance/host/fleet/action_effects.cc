@@ -6,6 +6,7 @@
 
 #include "codec/json/read.h"
 #include "host/helper/command.h"
+#include "host/revisions/found_config.h"
 #include "host/revisions/node_service.h"
 #include "host/revisions/revert_timer.h"
 #include "io/api_client.h"
@@ -71,8 +72,10 @@ Result<std::string> restart_own_node(const PlannedConfig& config) {
   PH_ASSIGN(settings::Outcome checked, io::load_config(config.file));
   if (!checked.settings) return fail(kActionFailed, "not restarted: " + config.file + " has errors");
   io::check_files(checked);
+  const bool in_use = checked.errors() > 0 && is_found_config(checked.settings->node.data_dir, config.text);
   for (const settings::Diagnostic& found : checked.diagnostics)
-    if (found.severity == settings::Severity::error) return fail(kActionFailed, "not restarted: " + found.message);
+    if (found.severity == settings::Severity::error && !(found.unsafe && in_use))
+      return fail(kActionFailed, "not restarted: " + found.message);
   PH_TRY(service_of(config.file, config.file)->restart());
   return "The node has restarted.\n";
 }

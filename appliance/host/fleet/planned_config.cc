@@ -9,6 +9,7 @@
 #include "core/fleet/desired.h"
 #include "core/settings/fleet_template.h"
 #include "core/settings/tree.h"
+#include "core/settings/unsafe.h"
 #include "host/fleet/plan_files.h"
 #include "host/helper/durable_file.h"
 #include "host/revisions/config_change.h"
@@ -31,7 +32,7 @@ constexpr ErrorCode kNotApplied{"fleet.not_applied"};
 Result<> without_errors(const std::vector<settings::Diagnostic>& diagnostics) {
   std::vector<std::string> messages;
   for (const settings::Diagnostic& d : diagnostics)
-    if (d.severity == settings::Severity::error) messages.push_back(d.message);
+    if (d.severity == settings::Severity::error) messages.push_back(d.unsafe ? d.message + ": " + d.hint : d.message);
   return messages.empty() ? Result<>() : fail(fleet::kBadPlan, join_texts(messages, "; "));
 }
 
@@ -130,10 +131,14 @@ Result<std::string> PlannedConfig::render(const fleet::Plan& plan, const Request
   settings::set_trust(tree, plan.trust, authorities);
   settings::Outcome checked = settings::parse_tree(tree, io::host_name(), std::move(diagnostics));
   io::check_files(checked);
+  std::string planned =
+      "# From a plan of the fleet. After a change of its keys, only a plan with --overwrite applies.\n\n" +
+      settings::write_tree(std::move(tree));
+  // The plan that has updated this gateway was signed by the previous release, and has the template that is in use.
+  if (planned == text) settings::tolerate_unsafe(checked);
   PH_TRY(without_errors(checked.diagnostics));
   if (checked.settings->node.name != settings.node.name) return fail(fleet::kBadPlan, "the plan would rename the node");
-  return "# From a plan of the fleet. After a change of its keys, only a plan with --overwrite applies.\n\n" +
-         settings::write_tree(std::move(tree));
+  return planned;
 }
 
 Result<> PlannedConfig::apply(const std::string& planned, const fleet::Plan& plan, const fleet::Health& before,
@@ -174,7 +179,8 @@ Result<> PlannedConfig::return_to(const std::string& digest) const {
   const auto service = service_of(file, file);
   const HelperAnswer answer =
       ConfigChange(file, version, *service)
-          .apply(previous, {.origin = "revert of a fleet plan", .move_queued = true, .return_queued = true});
+          .apply(previous,
+                 {.origin = "revert of a fleet plan", .move_queued = true, .return_queued = true, .reverts = true});
   return answer.exit == 0 ? Result<>() : fail(kNotApplied, answer.text);
 }
 

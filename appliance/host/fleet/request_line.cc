@@ -7,6 +7,7 @@
 #include "base/utf8.h"
 #include "codec/json/read.h"
 #include "core/fleet/plan.h"
+#include "core/settings/unsafe.h"
 #include "host/update/update_file.h"
 #include "io/api_client.h"
 #include "io/clock.h"
@@ -120,6 +121,8 @@ Result<fleet::Health> RequestLine::health() const {
   for_each_object(status, "upstreams",
                   [&](const boost::json::object& row) { out.targets.push_back(health_of_target(row, status)); });
   for_each_object(status, "alarms", [&](const boost::json::object& alarm) {
+    // An update raises this alarm for a file that was just as unsafe before, so it is no reason to stop or go back.
+    if (text_field(alarm, "code") == settings::kUnsafeAlarm) return;
     if (const std::string severity = text_field(alarm, "severity"); severity != "warning")
       out.alarms.push_back({text_field(alarm, "code"), text_field(alarm, "about"), severity == "critical"});
   });

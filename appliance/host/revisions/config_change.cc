@@ -16,7 +16,9 @@
 #include "core/settings/document.h"
 #include "core/settings/parse.h"
 #include "core/settings/secrets.h"
+#include "core/settings/sections.h"
 #include "core/settings/tree.h"
+#include "core/settings/unsafe.h"
 #include "host/helper/durable_file.h"
 #include "host/inventory/inventory.h"
 #include "host/revisions/file_history.h"
@@ -45,6 +47,15 @@ constexpr Duration kRevertLockWait = 20min;  // a restart under way may take as 
 constexpr Duration kReloadMax = 30s;
 constexpr ErrorCode kReloadRefused{"config.reload_refused"};
 
+// A file that the node has never used, such as an invalid one, is no revision to return to. A copy keeps its bytes.
+constexpr const char* kReplacedFile = "/revisions/replaced";
+
+/// Gives `to` the content of `from`, or removes it if `from` does not exist.
+Result<> copy_or_remove(const std::string& from, const std::string& to) {
+  PH_ASSIGN(const auto bytes, read_if_present(from, 4 * settings::kDocumentMax));
+  return bytes ? replace_file(to, *bytes, rights_of(from)) : remove_file(to);
+}
+
 HelperAnswer failure(const Error& error) {
   const bool locked = error.code == revision_errors::locked;
   return {locked ? kOtherPending : kFailed, error.to_string(), {{"schema", 1}, {"error", error.to_string()}}};
@@ -52,8 +63,9 @@ HelperAnswer failure(const Error& error) {
 
 /// Parses the text and checks the files that it names. All errors and warnings go to `diagnostics`.
 std::optional<settings::Settings> check(const std::string& text, const std::string& directory, FileSet& files,
-                                        std::string& diagnostics) {
+                                        std::string& diagnostics, bool may_be_unsafe = false) {
   settings::Outcome outcome = check_with_files(text, io::host_name(), directory, files);
+  if (may_be_unsafe) settings::tolerate_unsafe(outcome);
   settings::Diagnostics marks;  // the output of a node has marks, which must not become the secrets
   settings::Value tree = settings::read_tree(text);
   settings::restore_secrets(tree, {}, marks);
@@ -334,7 +346,11 @@ HelperAnswer ConfigChange::change(RevisionLog& log, const std::string& text, con
   Change next{.before = log.text(log.current()).value_or(std::string()), .after = text, .origin = std::move(origin)};
   if (!options.origin.empty()) next.origin = options.origin;
   next.files = options.files;
-  const auto fresh = check(text, directory_, next.files, next.warnings);
+  // An unsafe file from before the upgrade must not keep a revocation or a new certificate from the node.
+  const bool stays =
+      settings::node_part(text) == settings::node_part(next.before) &&
+      (!options.files.empty() || settings::sections_of(text, "system") != settings::sections_of(next.before, "system"));
+  const auto fresh = check(text, directory_, next.files, next.warnings, stays || options.reverts);
   if (!fresh) return refusal(kInvalid, next.warnings);
   next.warnings += unused_file_warnings(next.before, text, next.files, directory_);
   next.after = without_removed_admins(text, next.warnings);
@@ -389,6 +405,7 @@ HelperAnswer ConfigChange::activate(RevisionLog& log, const Change& next, const 
   log.set_pending(PendingChange{*number, previous, until, next.undone});
   log.set_version(version_);
   auto ready = record_files(log, *number, directory_, next.files);
+  if (ready && previous == 0) ready = copy_or_remove(file_, directory_ + kReplacedFile);
   if (ready) ready = log.save();
   if (ready) ready = service_.revert_after(*number, delay);
   if (ready) ready = write_queues(std::to_string(*number), next.queues);
@@ -435,6 +452,9 @@ Result<> ConfigChange::use(const std::string& before, const std::string& after) 
   const auto fresh = settings_in(after);
   const auto node = find_node({before, after});
   if (!fresh || !node || node->needs_restart(*fresh)) return service_.restart();
+  // A revert can return to the unsafe file from before the upgrade, which only a start accepts.
+  if (settings::node_part(after) != settings::node_part(before) && settings::parse(after, io::host_name()).errors() > 0)
+    return service_.restart();
   return reload(node->socket, fresh->api.socket);
 }
 
@@ -459,7 +479,7 @@ Result<> ConfigChange::reload(const std::string& socket, const std::string& next
     auto now = report(next_socket);
     if (!now && next_socket != socket) now = report(socket);
     if (now && now->first > before->first) {
-      if (now->second.empty()) return {};
+      if (now->second.empty() || now->second.starts_with(kStillUnsafe.name())) return {};
       return fail(kReloadRefused, now->second);
     }
     std::this_thread::sleep_for(20ms);
@@ -481,7 +501,7 @@ Result<> ConfigChange::take_back(RevisionLog& log, RevisionState state, bool at_
   for (const QueueMove& m : pending.moves) queues.moves.push_back(m.reversed());
   PH_TRY(write_queues(std::to_string(pending.revision) + "-reverted", queues));
   if (previous != now && pending.previous != 0) PH_TRY(replace_file(file_, previous, rights_of(file_)));
-  if (pending.previous == 0) std::filesystem::remove(file_);
+  if (pending.previous == 0) PH_TRY(copy_or_remove(directory_ + kReplacedFile, file_));
   // The change stays pending until the daemon uses the previous revision: a crash in between repeats this at boot.
   Result<> used;
   if (!at_boot && (previous != now || !earlier.files.empty() || !find_node({previous}))) used = use(now, previous);

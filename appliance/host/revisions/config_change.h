@@ -48,6 +48,7 @@ struct ChangeOptions {
   // For changes without an operator at the node; see successors():
   bool move_queued = false;    // in place of `queues`
   bool return_queued = false;  // a revert moves the events that wait for the new targets
+  bool reverts = false;  // the text was in use before, so the node decides whether it starts although it is unsafe
 };
 
 class ConfigChange {

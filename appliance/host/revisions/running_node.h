@@ -6,9 +6,13 @@
 #include <string>
 #include <vector>
 
+#include "base/result.h"
 #include "core/settings/settings.h"
 
 namespace ph::host {
+
+/// The result of a reload of the unsafe file that the node uses. The node has read the files again that it names.
+inline constexpr ErrorCode kStillUnsafe{"config.unsafe"};
 
 /// Returns the settings in the text, with the stored cluster keys and the path of the API socket; nullopt if the text
 /// has errors.

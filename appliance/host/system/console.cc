@@ -15,6 +15,7 @@
 
 #include "core/settings/parse.h"
 #include "core/settings/sections.h"
+#include "core/settings/unsafe.h"
 #include "host/helper/command.h"
 #include "host/system/cards.h"
 #include "host/system/places.h"
@@ -229,6 +230,7 @@ std::string change_network(std::string_view configuration, const settings::Inter
                            const std::vector<std::string>& dns, std::string& changed) {
   changed = settings::with_interface(configuration, interface, dns);
   settings::Outcome outcome = settings::parse(changed, "posthouse");
+  settings::tolerate_unsafe(outcome);
   std::erase_if(outcome.diagnostics, [](const auto& d) { return d.severity != settings::Severity::error; });
   return outcome.to_string("posthouse.toml");
 }

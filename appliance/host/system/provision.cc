@@ -20,6 +20,7 @@
 #include "core/settings/sections.h"
 #include "core/settings/system.h"
 #include "core/settings/tree.h"
+#include "core/settings/unsafe.h"
 #include "host/helper/descriptor.h"
 #include "host/helper/durable_file.h"
 #include "host/inventory/admin_keys.h"
@@ -160,6 +161,7 @@ class Provision {
   }
   Result<> store(const std::string& text, Bundle& bundle) {
     settings::Outcome outcome = check_with_files(text, default_hostname(root_), directory_, bundle.files);
+    if (!bundle.configuration) settings::tolerate_unsafe(outcome);
     std::erase_if(outcome.diagnostics, [](const auto& d) { return d.severity != settings::Severity::error; });
     if (!outcome.diagnostics.empty()) return fail(kBadSettingsFile, outcome.to_string("posthouse.toml"));
     if (!due_.first() && options_.apply) return options_.apply(bundle);
@@ -181,7 +183,7 @@ class Provision {
     PH_ASSIGN(const std::string fallback, io::read_config_text(root_ + std::string(kDefaultConfiguration)));
     const std::string machine = settings::parse_system(invalid) ? settings::sections_of(invalid, "system") : "";
     const std::string joined = settings::without_sections(fallback, "system") + "\n" + machine;
-    const bool usable = !machine.empty() && settings::parse(joined, default_hostname(root_)).settings;
+    const bool usable = !machine.empty() && settings::parse(joined, default_hostname(root_)).errors() == 0;
     PH_TRY(make_directories(directory_));
     return replace_file(file_, usable ? joined : fallback, rights_of(file_));
   }

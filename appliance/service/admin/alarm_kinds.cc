@@ -138,6 +138,12 @@ constexpr AlarmKind kAlarmKinds[] = {
      "A reload was refused, or cluster settings in posthouse.toml have no effect.",
      "Correct the errors that `posthouse config check FILE` prints. Then reload, or run `posthouse config apply "
      "FILE`. On an appliance, pass the file as standard input."},
+    {"configuration_unsafe", Severity::critical,
+     "The configuration from before the upgrade has an error of safety. The node runs with it as long as it is "
+     "unchanged.",
+     "Make the change that the alarm names, and run `posthouse config apply FILE`. In a fleet, correct the template "
+     "and "
+     "sign it again."},
     {"consumer_lagging", Severity::warning,
      "A named consumer has not confirmed more than half of receiver.consumer_lag_max. Beyond that size, retention "
      "deletes its events.",

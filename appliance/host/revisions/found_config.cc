@@ -1,0 +1,85 @@
+#include "host/revisions/found_config.h"
+
+#include <unistd.h>
+
+#include <algorithm>
+#include <filesystem>
+#include <sstream>
+#include <utility>
+
+#include "base/bytes.h"
+#include "base/join.h"
+#include "base/log.h"
+#include "core/settings/unsafe.h"
+#include "host/helper/durable_file.h"
+#include "host/revisions/revert_timer.h"
+#include "host/revisions/revision_log.h"
+#include "io/data_level_marker.h"
+#include "io/level_store.h"
+#include "io/tls/crypto.h"
+
+namespace ph::host {
+namespace {
+
+constexpr const char* kFoundConfigName = "/found-configuration";
+constexpr size_t kFoundConfigMax = 4096;
+
+std::string digest_of_config(const std::string& text) {
+  return to_hex(io::MbedCrypto().digest(port::Hash::sha256, settings::node_part(text)));
+}
+
+std::string found_record(const std::string& data_dir) {
+  return read_file(data_dir + kFoundConfigName, kFoundConfigMax).value_or("");
+}
+
+/// Returns an empty string if there is no store.
+std::string newest_manifest(const std::string& data_dir) {
+  std::string out;
+  std::error_code failed;
+  for (std::filesystem::directory_iterator it(io::store_directory(data_dir), failed), end; !failed && it != end;
+       it.increment(failed))
+    if (std::string name = it->path().filename(); name.starts_with("MANIFEST-"))
+      if (std::pair(name.size(), name) > std::pair(out.size(), out)) out = std::move(name);
+  return out;
+}
+
+}  // namespace
+
+bool is_found_config(const std::string& data_dir, const std::string& text) {
+  return found_record(data_dir).contains(digest_of_config(text));
+}
+
+FoundConfig::FoundConfig(std::string data_dir, const std::string& path, const std::string& text)
+    : data_dir_(std::move(data_dir)) {
+  std::istringstream record(found_record(data_dir_));
+  record >> saved_manifest_;
+  for (std::string digest; record >> digest;) digests_.push_back(digest);
+  const std::string manifest = newest_manifest(data_dir_);
+  const bool finalized = io::read_data_level(io::store_directory(data_dir_)) == kCurrentLevel;
+  if (manifest.empty() || manifest == saved_manifest_ || finalized) return;
+  digests_ = {digest_of_config(text)};
+  // If a change waits for its confirmation during the upgrade, the file before it may still return.
+  const RevisionLog log = RevisionLog::read(revisions_of(path));
+  if (!log.pending()) return;
+  if (const auto previous = log.text(log.pending()->previous)) digests_.push_back(digest_of_config(*previous));
+}
+
+FoundConfig::~FoundConfig() {
+  save();
+}
+
+bool FoundConfig::has(const std::string& text) const {
+  return std::ranges::count(digests_, digest_of_config(text)) > 0;
+}
+
+void FoundConfig::save() {
+  std::string manifest = newest_manifest(data_dir_);
+  if (digests_.empty() || manifest.empty() || manifest == saved_manifest_) return;
+  const std::string record = manifest + "\n" + join_texts(digests_, "\n") + "\n";
+  if (const auto saved = replace_file(data_dir_ + kFoundConfigName, record, {0600, ::geteuid(), ::getegid()}))
+    saved_manifest_ = std::move(manifest);
+  else
+    log_warn("found_configuration_not_recorded", {{"error", saved.error().to_string()}});
+}
+
+}  // namespace ph::host

@@ -1,0 +1,41 @@
+// FoundConfig: remembers the configuration that a node has found at its upgrade. A new release may refuse a file as
+// unsafe that the previous one accepted, and nobody may be there to repair it. So this file still starts.
+//
+// The record is the text file found-configuration in the data directory, which earlier releases ignore:
+//
+//   line 1   name of the store's manifest when this release last used the store
+//   others   SHA-256 of settings::node_part() of each file that was found, in hexadecimal
+//
+// A start is an upgrade if the data is not finalized, and the record is missing or names another manifest. LevelDB
+// begins a new manifest whenever it is opened. So if a node is rolled back, gets another file, and is upgraded again,
+// the record shows that another program has run, although that program knows nothing of it.
+#pragma once
+
+#include <string>
+#include <vector>
+
+namespace ph::host {
+
+/// Returns true if the record has this file. For other processes than the node.
+bool is_found_config(const std::string& data_dir, const std::string& text);
+
+class FoundConfig {
+ public:
+  /// Construct it before the store is opened. `text` is the content of the file at `path`.
+  FoundConfig(std::string data_dir, const std::string& path, const std::string& text);
+  /// Calls save(), because a store is opened again after a full disk.
+  ~FoundConfig();
+  FoundConfig(const FoundConfig&) = delete;
+  FoundConfig& operator=(const FoundConfig&) = delete;
+
+  bool has(const std::string& text) const;
+  /// Call it after the store was opened. A failure is only logged: the next start then counts as the upgrade.
+  void save();
+
+ private:
+  std::string data_dir_;
+  std::vector<std::string> digests_;  // empty: the node was never upgraded
+  std::string saved_manifest_;
+};
+
+}  // namespace ph::host
