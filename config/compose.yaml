@@ -3,6 +3,7 @@
 #   docker compose up --detach
 #   docker compose logs                                         # has the setup code for https://localhost:18083
 #   docker compose exec posthouse posthouse users add meter-17
+#   docker compose exec posthouse posthouse config ca > ca.crt  # with which clients verify port 8883
 name: posthouse
 
 services:
@@ -11,9 +12,9 @@ services:
     pull_policy: never
     hostname: posthouse  # becomes node.name at the first start
     restart: unless-stopped
-    # Remove the address to admit other machines. Port 1883 has no TLS.
+    # Remove the address to admit other machines.
     ports:
-      - "127.0.0.1:1883:1883"
+      - "127.0.0.1:8883:8883"
       - "127.0.0.1:18083:18083"
     volumes:
       - data:/var/lib/posthouse

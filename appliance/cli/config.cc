@@ -195,6 +195,8 @@ void add_file_changes(CLI::App& config, const SharedConfigOptions& o, int& code)
   add_verb(config, o, "files", "list the files of the configuration, without their contents")->callback([o, &code] {
     code = perform_config("config-files", *o);
   });
+  add_verb(config, o, "ca", "print the certificate with which clients verify the first listener with TLS")
+      ->callback([o, &code] { code = perform_config("config-ca", *o); });
   const auto add = [&](const char* name, const char* help) {
     CLI::App* verb = add_verb(config, o, name, help);
     verb->add_option("NAME", o->name, "path below the directory of the configuration, such as tls/ca.crl")->required();
@@ -264,6 +266,7 @@ void add_config_actions(host::HelperActions& actions, const std::string& file) {
     if (const auto became = host::become_user_of_node(path); !became)
       return host::HelperAnswer{kFailed, became.error().to_string(), {}};
     if (request.action == "config-files") return list_config_files(path);
+    if (request.action == "config-ca") return show_authority(path);
     const auto service = host::service_of(path, file);
     host::ConfigChange local(path, host::running_version(PH_VERSION), *service);
     if (request.action == "config-boot") return local.boot();
@@ -275,7 +278,7 @@ void add_config_actions(host::HelperActions& actions, const std::string& file) {
   };
   for (const char* name : {"config-diff", "config-apply", "config-put"}) actions.add(name, host::kNodeFilesMax, action);
   for (const char* name : {"config-rollback", "config-confirm", "config-history", "config-revert", "config-boot",
-                           "config-files", "config-remove"})
+                           "config-files", "config-remove", "config-ca"})
     actions.add(name, 0, action);
 }
 

@@ -1,12 +1,16 @@
 #include "cli/config_files.h"
 
+#include <algorithm>
 #include <vector>
 
 #include "base/join.h"
 #include "base/printable.h"
 #include "cli/cli.h"
 #include "host/inventory/inventory.h"
+#include "host/revisions/refusal.h"
+#include "host/revisions/running_node.h"
 #include "io/config_file.h"
+#include "io/text_file.h"
 #include "service/admin/text_table.h"
 
 namespace ph::cli {
@@ -54,6 +58,29 @@ host::HelperAnswer list_config_files(const std::string& path) {
   std::string out = table.empty() ? "no files\n" : "";
   if (!table.empty()) table.print(out, 2);
   return {kDone, std::move(out), {{"schema", 1}, {"data", std::move(rows)}}};
+}
+
+host::HelperAnswer show_authority(const std::string& path) {
+  constexpr std::string_view kBegin = "-----BEGIN CERTIFICATE-----", kEnd = "-----END CERTIFICATE-----";
+  const auto text = io::read_config_text(path);
+  if (!text) return host::refusal(kFailed, text.error().to_string());
+  const auto settings = host::settings_in(*text);
+  if (!settings) return host::refusal(kInvalid, path + ": `posthouse config check` lists the errors");
+  const auto listener = std::ranges::find(settings->listeners, true, &settings::Listener::tls);
+  if (listener == settings->listeners.end()) return host::refusal(kFailed, "no [[listener]] has `tls = true`");
+  const bool own = !listener->cert.empty();
+  const std::string& file = own ? listener->cert : settings->tls->ca;
+  const auto pem = io::read_text(file);
+  if (!pem) return host::refusal(kFailed, pem.error().to_string());
+  // Only the certificates: a file may also have a private key.
+  std::string out;
+  for (size_t at = 0, end = 0;
+       (at = pem->find(kBegin, end)) != pem->npos && (end = pem->find(kEnd, at)) != pem->npos;) {
+    if (own) out.clear();
+    out += pem->substr(at, end + kEnd.size() - at) + "\n";
+  }
+  if (out.empty()) return host::refusal(kFailed, file + " has no certificate in PEM");
+  return {kDone, out, {{"schema", 1}, {"certificate", out}}};
 }
 
 }  // namespace ph::cli

@@ -16,4 +16,7 @@ Result<host::Bundle> requested_bundle(host::HelperRequest& request, const std::s
 /// Performs `config files` for the configuration at `path`.
 host::HelperAnswer list_config_files(const std::string& path);
 
+/// Returns the authority of the first listener with TLS: the end of the chain in its `cert`, or else tls.ca.
+host::HelperAnswer show_authority(const std::string& path);
+
 }  // namespace ph::cli

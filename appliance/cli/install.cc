@@ -73,9 +73,9 @@ void add_install_action(host::HelperActions& actions) {
 
 void refuse_changes_after_install(host::HelperActions& actions) {
   static constexpr std::string_view kAllowed[] = {
-      "backup.",     "config-boot",   "config-confirm", "config-diff", "config-files",    "config-history",
-      "image-disks", "image-install", "image-list",     "image-plan",  "list-admin-keys", "pki.show",
-      "power",       "reset",         "restart-node",   "show-log",    "support"};
+      "backup.",        "config-boot", "config-ca",     "config-confirm", "config-diff", "config-files",
+      "config-history", "image-disks", "image-install", "image-list",     "image-plan",  "list-admin-keys",
+      "pki.show",       "power",       "reset",         "restart-node",   "show-log",    "support"};
   if (const std::string notice = host::moved_notice(); !notice.empty())
     actions.refuse(notice, [](std::string_view name) {
       return std::ranges::any_of(kAllowed, [name](std::string_view allowed) { return name.starts_with(allowed); });

@@ -9,7 +9,7 @@
 
 #include "host/helper/durable_file.h"
 #include "io/config_file.h"
-#include "io/tls/pki.h"
+#include "io/own_certificate.h"
 #include "port/files.h"
 
 namespace ph {
@@ -20,8 +20,8 @@ namespace fs = std::filesystem;
 constexpr ErrorCode kConfigMissing{"config.missing"};
 constexpr const char* kVolumeConfig = "/config/posthouse.toml";
 
-// The name is fixed, because each new container has another host name. The dashboard needs TLS, because a published
-// port is no loopback address.
+// The name is fixed, because each new container has another host name. MQTT and the dashboard need TLS, because a
+// published port is no loopback address.
 constexpr const char* kFirstConfig =
     R"(# Written at the first start of the container. Change it with `posthouse config apply`.
 
@@ -29,11 +29,15 @@ constexpr const char* kFirstConfig =
 name = "{0}"
 data_dir = "{1}"
 
-# Clients need a user: posthouse users add NAME
+# Clients need a user (posthouse users add NAME) and the authority (posthouse config ca).
 [[listener]]
-name = "mqtt"
-bind = "0.0.0.0:1883"
-tls = false
+name = "mqtts"
+bind = "0.0.0.0:8883"
+tls = true
+tls_profile = "strict"
+client_certificate = "none"
+cert = "{1}/config/tls/mqtts.crt"
+key = "{1}/config/tls/mqtts.key"
 
 [api]
 bind = "0.0.0.0:18083"
@@ -54,25 +58,22 @@ Result<> file_result(const std::error_code& failed, const std::string& path) {
   return fail(port::file_errors::failed, fmt::format("{}: {} (user {})", path, failed.message(), ::geteuid()));
 }
 
-/// Writes the files to a new directory. The key of the authority is deleted, so it can sign no other certificate.
+/// Writes the files to a new directory.
 Result<> write_first_config(const std::string& directory) {
   const std::string name = io::host_name();
-  const std::string authority = directory + "/authority";
   std::error_code failed;
   fs::remove_all(directory, failed);
   if (!failed) fs::create_directories(directory + "/tls", failed);
   PH_TRY(file_result(failed, directory));
-  PH_ASSIGN(const io::PkiIssued ca, io::pki_init(authority));
-  PH_ASSIGN(const io::PkiIssued node, io::pki_issue(authority, {name, {"localhost"}, {"127.0.0.1", "::1"}}));
-  for (const auto& [from, to] : {std::pair(ca.certificate_file, "/tls/ca.crt"),
-                                 {node.certificate_file, "/tls/node.crt"},
-                                 {node.key_file, "/tls/node.key"}})
-    if (!failed) fs::rename(from, directory + to, failed);
-  if (!failed) fs::remove_all(authority, failed);
-  PH_TRY(file_result(failed, directory));
-  PH_TRY(host::sync_directory(directory + "/tls"));
-  return host::replace_file(directory + "/posthouse.toml", fmt::format(kFirstConfig, name, volume_path()),
-                            {0600, ::geteuid(), ::getegid()});
+  PH_ASSIGN(const io::OwnCertificate own, io::make_own_certificate(name, directory + "/authority"));
+  const host::FileRights secret{0600, ::geteuid(), ::getegid()}, open{0644, ::geteuid(), ::getegid()};
+  PH_TRY(host::replace_file(directory + "/tls/ca.crt", own.authority, open));
+  PH_TRY(host::replace_file(directory + "/tls/node.crt", own.certificate, open));
+  PH_TRY(host::replace_file(directory + "/tls/node.key", own.key, secret));
+  // A restore may replace tls.ca alone. The listener has its authority in its own file, so clients can still verify it.
+  PH_TRY(host::replace_file(directory + "/tls/mqtts.crt", own.certificate + own.authority, open));
+  PH_TRY(host::replace_file(directory + "/tls/mqtts.key", own.key, secret));
+  return host::replace_file(directory + "/posthouse.toml", fmt::format(kFirstConfig, name, volume_path()), secret);
 }
 
 }  // namespace

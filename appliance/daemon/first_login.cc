@@ -17,7 +17,8 @@ void print_first_login(const std::string& socket) {
   if (code.empty()) return;
   const std::string text = fmt::format(
       "dashboard setup code: {} (open the dashboard, and create the first administrator)\n"
-      "Add users for MQTT clients in the dashboard, or with `posthouse users add NAME`.\n",
+      "Add users for MQTT clients in the dashboard, or with `posthouse users add NAME`.\n"
+      "Clients verify port 8883 with the certificate that `posthouse config ca` prints.\n",
       printable(code));
   static_cast<void>(std::fputs(text.c_str(), stdout));
   static_cast<void>(std::fflush(stdout));

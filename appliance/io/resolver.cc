@@ -25,7 +25,7 @@ Result<Addresses> look_up(const std::string& host) {
   if (code != 0) return fail(port::net_errors::name, host + ": " + ::gai_strerror(code));
   Addresses found;
   for (const addrinfo* a = list.get(); a && found.size() < kAddressesMax; a = a->ai_next) {
-    asio::ip::tcp::endpoint endpoint;
+    boost::asio::ip::tcp::endpoint endpoint;
     if (a->ai_addrlen > endpoint.capacity()) continue;
     std::memcpy(endpoint.data(), a->ai_addr, a->ai_addrlen);
     found.push_back(endpoint.address());

@@ -50,13 +50,15 @@ def make(bundle, tmp_path):
         print(f"--- last of the log of {one.name}\n{one.log()[-3000:]}")
 
 
-def connect(box, user=None, port=1883, authority=None):
+def connect(box, user=None, port=8883, authority=None):
     client = mqtt.Client(port, connect=False)
     if user:
         client.paho.username_pw_set(user, "secret")
     if authority:
         client.paho.tls_set(str(authority))
         client.paho.tls_insecure_set(True)  # the address is not in the certificate
+    elif port >= 8883:
+        client.paho.tls_set_context(ssl.create_default_context(cadata=box.output("config", "ca").decode()))
     with namespaces.entered(box.network):
         return client.connect()
 
@@ -95,6 +97,8 @@ def test_without_a_configuration_it_serves_mqtt_and_prints_the_setup_code(make):
         browser = Browser(types.SimpleNamespace(tables=tables)).log_in(code=re.search(r"setup code: (\S+)", box.log())[1])
         assert browser.logged_in()
     assert not admits(box, None)
+    with pytest.raises(ConnectionRefusedError):
+        connect(box, port=1883)
     box.output("users", "add", "ann", "--stdin", given=b"secret\n")
     with contextlib.closing(connect(box, "ann")) as client:
         client.publish("kept", b"over the stop", qos=1, retain=True)
@@ -129,11 +133,11 @@ def test_a_restart_keeps_the_container_and_process_one_reaps_the_timer(make):
 def test_the_start_after_a_kill_takes_back_an_unconfirmed_change(make, user):
     box = make()
     first = configuration(box.start())
-    box.output("config", "apply", "--confirm", "1h", given=first.replace(b":1883", b":1884"), user=user)
-    assert not admits(box, None, port=1884)
+    box.output("config", "apply", "--confirm", "1h", given=first.replace(b":8883", b":8884"), user=user)
+    assert not admits(box, None, port=8884)
     assert box.stop(signal.SIGKILL) != 0
     assert configuration(box.start()) == first and states(box) == ["applied", "reverted"]
-    assert not admits(box, None, port=1883)
+    assert not admits(box, None)
 
 
 @pytest.mark.parametrize("options", [["--private-keys"], []])

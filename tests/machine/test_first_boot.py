@@ -9,7 +9,7 @@ mac = "52:54:00:12:34:56"
 addresses = ["10.0.2.15/24"]
 gateway = "10.0.2.2"
 '''
-LISTENER = '[[listener]]\nname = "mqtt"\nbind = "[::]:1883"\nallow_anonymous = true\n'
+LISTENER = '[[listener]]\nname = "mqtt"\nbind = "[::]:1883"\ntls = false\nallow_anonymous = true\n'
 MOUNTED = "mkdir -p /run/look && mount -o ro /dev/posthouse/settings /run/look && ls /run/look; umount /run/look"
 REPORT = "/var/lib/posthouse-system/provisioning.txt"
 
@@ -63,8 +63,8 @@ def test_a_new_machine_has_a_broker_and_no_failed_unit(new_container):
     assert "dynamic" in machine.run("ip -4 address show eth0")
     assert "Read-only file system" in machine.run("touch /usr/file", check=False)
     warnings = machine.run("journalctl --boot --priority=warning --output=cat --no-pager")
-    # A new machine has no certificate, so the warning about its listener is intended.
-    assert len(warnings.splitlines()) == 1 and "from other machines without TLS" in warnings, warnings
+    assert not warnings, warnings
+    assert "BEGIN CERTIFICATE" in machine.run("posthouse config ca") and "dport 1883" not in machine.run("nft list ruleset")
 
 
 @pytest.mark.parametrize("wrong, error", [

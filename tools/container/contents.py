@@ -17,7 +17,7 @@ PROCESS: dict[str, object] = {
     "Env": ["PATH=/usr/bin", f"POSTHOUSE_VOLUME={VOLUME}"],
     "WorkingDir": VOLUME,
     "Volumes": {VOLUME: {}},
-    "ExposedPorts": {"1883/tcp": {}, "18083/tcp": {}},
+    "ExposedPorts": {"8883/tcp": {}, "18083/tcp": {}},
     "StopSignal": "SIGTERM",
 }
 

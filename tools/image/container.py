@@ -135,7 +135,7 @@ class Container(machine.Machine):
     """One container at a time over one data disk, with the interface of a virtual machine. `files` are settings that the first
     start imports; the files of the folders `over` replace those of the image."""
 
-    def __init__(self, image, folder, network, host=15, files=(), over=(), size="1G", ports=(22, 1883)):
+    def __init__(self, image, folder, network, host=15, files=(), over=(), size="1G", ports=(22, 1883, 8883)):
         credentials = {f"posthouse.{file.name.removeprefix('posthouse.')}": file.read_text() for file in map(pathlib.Path, files)}
         super().__init__(image, folder, ports={port: network.forward(host, port) for port in ports}, credentials=credentials)
         self.network, self.host, self.over = network, host, over

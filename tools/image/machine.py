@@ -6,6 +6,7 @@ import pathlib
 import re
 import shutil
 import socket
+import ssl
 import subprocess
 import time
 
@@ -71,7 +72,7 @@ class Machine:
                  arguments=(), accelerate="tcg", memory=1024, datagram_ports=None, isolated=True, servers=(),
                  hardware=emulated.Hardware()):
         self.disk, self.folder, self.architecture = pathlib.Path(disk), pathlib.Path(folder), architecture
-        self.ports = ports or {1883: free_port(), 22: free_port()}
+        self.ports = ports or {1883: free_port(), 8883: free_port(), 22: free_port()}
         self.credentials = dict(credentials or {})
         self.shell, self.secure, self.tpm, self.arguments = shell, secure, tpm, list(arguments)
         self.accelerate, self.memory = accelerate, memory
@@ -222,13 +223,16 @@ class Machine:
         raise AssertionError(f"{what}: not within {limit} s after power-on\n{self.serial()[-3000:]}\n{self.processors()}")
 
     def connack(self, timeout=5):
-        """The broker's answer to a CONNECT, or nothing."""
-        try:
-            with socket.create_connection(("127.0.0.1", self.ports[1883]), timeout=timeout) as client:
-                client.sendall(CONNECT)
-                return client.recv(4)
-        except OSError:
-            return b""
+        """The broker's answer to a CONNECT at port 1883, or else with TLS at the port of a new machine; or nothing."""
+        unverified = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        unverified.check_hostname, unverified.verify_mode = False, ssl.CERT_NONE
+        for port in sorted({1883, 8883} & set(self.ports)):
+            with contextlib.suppress(OSError), socket.create_connection(("127.0.0.1", self.ports[port]), timeout=timeout) as raw:
+                with unverified.wrap_socket(raw) if port == 8883 else raw as client:
+                    client.sendall(CONNECT)
+                    if answer := client.recv(4):
+                        return answer
+        return b""
 
     def wait_for_mqtt(self, limit=240, attempt=5):
         """Returns the seconds from power-on to the first CONNACK. QEMU accepts connections before the machine has a network, and

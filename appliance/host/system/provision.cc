@@ -28,6 +28,7 @@
 #include "host/system/hypervisor.h"
 #include "host/system/places.h"
 #include "io/config_file.h"
+#include "io/own_certificate.h"
 #include "io/random_seed.h"
 #include "io/tls/tls.h"
 #include "port/files.h"
@@ -159,7 +160,18 @@ class Provision {
     const ConfigFile* meant = find_config_file(named, last);
     return last != file.name && meant && meant->name == file.name ? due_.find(last, missing) : std::nullopt;
   }
+  /// Makes the certificate that the default configuration names. Its file ends with the authority, for `config ca`.
+  Result<> make_listener_certificate(const std::string& text) const {
+    const std::string key = directory_ + "/tls/mqtts.key", certificate = directory_ + "/tls/mqtts.crt";
+    if (!text.contains(std::string(kConfigDirectory) + "/tls/mqtts.key") || std::filesystem::exists(key)) return {};
+    PH_TRY(make_directories(directory_ + "/tls"));
+    PH_ASSIGN(const io::OwnCertificate own,
+              io::make_own_certificate(default_hostname(root_), directory_ + "/.authority"));
+    PH_TRY(replace_file(certificate, own.certificate + own.authority, rights_of(certificate)));
+    return replace_file(key, own.key, rights_of(key));
+  }
   Result<> store(const std::string& text, Bundle& bundle) {
+    if (!bundle.files.contains("tls/mqtts.key")) PH_TRY(make_listener_certificate(text));
     settings::Outcome outcome = check_with_files(text, default_hostname(root_), directory_, bundle.files);
     if (!bundle.configuration) settings::tolerate_unsafe(outcome);
     std::erase_if(outcome.diagnostics, [](const auto& d) { return d.severity != settings::Severity::error; });
@@ -185,6 +197,7 @@ class Provision {
     const std::string joined = settings::without_sections(fallback, "system") + "\n" + machine;
     const bool usable = !machine.empty() && settings::parse(joined, default_hostname(root_)).errors() == 0;
     PH_TRY(make_directories(directory_));
+    PH_TRY(make_listener_certificate(fallback));
     return replace_file(file_, usable ? joined : fallback, rights_of(file_));
   }
 

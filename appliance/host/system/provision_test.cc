@@ -22,7 +22,7 @@ using testing::HasSubstr;
 using testing::IsEmpty;
 namespace fs = std::filesystem;
 
-const std::string kValid = "[[listener]]\nbind = \"[::]:1883\"\n";
+const std::string kValid = "[[listener]]\nbind = \"[::]:1883\"\ntls = false\n";
 const std::string kDefault = "# default\n" + kValid;
 const std::string kAnna = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIAABAgMEBQYHCAkKCwwNDg8QERITFBUWFxgZGhscHR4f anna";
 const std::string kBert = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAICABAgMEBQYHCAkKCwwNDg8QERITFBUWFxgZGhscHR4f bert";
@@ -48,6 +48,24 @@ class Provisioning : public testing::Test {
 
   io::TemporaryDirectory root_, volumes_;
 };
+
+TEST_F(Provisioning, the_first_start_makes_the_certificate_of_the_default_listener_once) {
+  const std::string files = root_ / "etc/posthouse/tls/mqtts";
+  const std::string text =
+      "[[listener]]\nbind = '[::]:8883'\ntls = true\ncert = '" + files + ".crt'\nkey = '" + files + ".key'\n";
+  const SettingsSource partition = source("partition");
+  put(partition.file("posthouse.toml"), text);
+  EXPECT_THAT(import({partition}).errors, IsEmpty());
+  EXPECT_EQ(own(kConfiguration), text);
+  const std::string key = io::read_file(files + ".key");
+  EXPECT_THAT(key, HasSubstr("PRIVATE KEY"));
+  EXPECT_FALSE(fs::exists(root_ / "etc/posthouse/.authority"));
+
+  put(root_ / std::string(kDefaultConfiguration), text);
+  fs::remove(root_ / std::string(kConfiguration));
+  EXPECT_THAT(import({}).errors, IsEmpty());
+  EXPECT_EQ(io::read_file(files + ".key"), key);
+}
 
 TEST_F(Provisioning, a_reset_names_the_removed_key_that_returns_and_the_one_that_ends) {
   const SettingsSource seed = source("seed");
@@ -225,7 +243,8 @@ class LaterImport : public Provisioning, public testing::WithParamInterface<bool
   ProvisioningReport request() { return provision(root_.path(), {stick_, partition_}, {.requested = true}); }
 
   const SettingsSource stick_ = source("stick"), partition_ = source("partition");
-  const std::string changed_ = kValid + "[broker.jwt]\nsecret_file = '" + root_ / "etc/posthouse/jwt/secret'\n";
+  const std::string changed_ =
+      kValid + "[broker.jwt]\naudience = 'mqtt'\nsecret_file = '" + root_ / "etc/posthouse/jwt/secret'\n";
 };
 INSTANTIATE_TEST_SUITE_P(Releases, LaterImport, testing::Bool());
 
@@ -262,7 +281,8 @@ TEST_P(LaterImport, skips_the_first_configuration_on_a_stick_that_is_used_again)
 }
 
 TEST_P(LaterImport, tries_a_configuration_again_when_its_missing_file_arrives) {
-  put(stick_.file("posthouse.toml"), kValid + "[broker.jwt]\nsecret_file = '" + root_ / "etc/posthouse/key'\n");
+  put(stick_.file("posthouse.toml"),
+      kValid + "[broker.jwt]\naudience = 'mqtt'\nsecret_file = '" + root_ / "etc/posthouse/key'\n");
   EXPECT_THAT(request().errors, ElementsAre(HasSubstr("key: No such file")));
   EXPECT_EQ(own(kConfiguration), changed_);
   put(stick_.file("key"), "s3");
