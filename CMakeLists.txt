@@ -134,7 +134,7 @@ set(PH_USES_codec_json Boost::headers)
 set(PH_USES_core_link PkgConfig::RE2)
 set(PH_USES_core_filter PkgConfig::RE2)
 set(PH_USES_core_intake ph_core_filter PkgConfig::LZ4 PkgConfig::SNAPPY)
-set(PH_USES_core_security PkgConfig::IDN)
+set(PH_USES_core_security PkgConfig::IDN PkgConfig::RE2)
 set(PH_USES_core_agent PkgConfig::RE2 ph_core_filter)
 set(PH_USES_core_settings tomlplusplus::tomlplusplus PkgConfig::RE2 ph_core_security ph_core_agent ph_core_fleet ph_core_link)  # they check parts of the file
 set(PH_USES_core_migrate Boost::headers ph_core_security)

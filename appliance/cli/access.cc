@@ -46,7 +46,11 @@ struct AccessOptions : NodeOptions {
   uint32_t iterations = security::kIterationsDefault;
   std::string permission, action = "all", user, client, address, id;
   std::vector<std::string> topics, categories, names;
-  std::string as, who, reason, until, duration;
+  std::string as, reason, until, duration;
+  struct {
+    std::string text;
+    bool literal = false;
+  } who;
 };
 using SharedOptions = std::shared_ptr<AccessOptions>;
 
@@ -181,7 +185,7 @@ int add_ban(const AccessOptions& o) {
                                                   "': by client, user, address, network, clientid_mask or "
                                                   "username_mask"});
   ban.by = *by;
-  ban.who = o.who;
+  ban.who = o.who.text;
   ban.reason = o.reason;
   ban.author = "cli";
   if (!o.until.empty()) ban.until = admin::parse_rfc3339(o.until);
@@ -193,9 +197,9 @@ int add_ban(const AccessOptions& o) {
     ban.until = io::wall_now() + std::chrono::duration_cast<std::chrono::milliseconds>(*span) + 1s;
   }
   if (const std::string wrong = check_ban(ban); !wrong.empty())
-    return report_error(kInvalid, {kBadInput, o.who + ": " + wrong});
+    return report_error(kInvalid, {kBadInput, o.who.text + ": " + wrong});
   int code = kDone;
-  const std::string asked = admin::ban_json(ban);
+  const std::string asked = admin::ban_json(ban, o.who.literal);
   const auto answer = ask_node(o, {"POST", std::string(admin::kBannedPath), asked}, code);
   if (!answer) return code;
   const std::string until = text_field(parse_object_or_empty(*answer), "until");
@@ -210,8 +214,8 @@ int remove_ban(const AccessOptions& o) {
   if (!by) return report_error(kInvalid, {kBadInput, "'" + o.as + "' is nothing to ban by"});
   return change(
       o, "DELETE",
-      std::string(admin::kBannedPath) + "/" + std::string(security::name(*by)) + "/" + http::percent_encode(o.who), {},
-      "no longer banned: " + o.who);
+      std::string(admin::kBannedPath) + "/" + std::string(security::name(*by)) + "/" + http::percent_encode(o.who.text),
+      {}, "no longer banned: " + o.who.text);
 }
 
 // --- the verbs
@@ -295,9 +299,11 @@ void add_acl(CLI::App& app, const SharedOptions& o, int& code) {
   add->add_option("--action", o->action, "what the rule is about")
       ->check(CLI::IsMember({"publish", "subscribe", "all"}))
       ->capture_default_str();
-  add->add_option("--user", o->user, "only for this user");
-  add->add_option("--client", o->client, "only for this client id");
-  add->add_option("--address", o->address, "only for this address or network");
+  // An unset variable of a script must not make the rule apply to all clients.
+  const auto filled = [](const std::string& text) { return std::string(text.empty() ? "it is empty" : ""); };
+  add->add_option("--user", o->user, "only for this user")->check(filled);
+  add->add_option("--client", o->client, "only for this client id")->check(filled);
+  add->add_option("--address", o->address, "only for this address or network")->check(filled);
   CLI::App* import = verb(*acl, o, "import", "add the rules of a Mosquitto ACL file", code,
                           [](const AccessOptions& x) { return import_rules(x, x.file); });
   import->add_option("FILE", o->file, "ACL file of at most 64 MiB, - for standard input")->required();
@@ -322,10 +328,11 @@ void add_ban_verbs(CLI::App& app, const SharedOptions& o, int& code) {
   auto* remove = removal_verb(*ban, o, "end a ban", code, remove_ban);
   for (CLI::App* sub : {add, remove}) {
     sub->add_option("KIND", o->as, "client, user, address, network, clientid_mask or username_mask")->required();
-    sub->add_option("VALUE", o->who, "client id, user name, address or network; in a pattern, * matches any text")
+    sub->add_option("VALUE", o->who.text, "client id, user name, address or network; in a pattern, * matches any text")
         ->required();
   }
   add->add_option("--reason", o->reason, "free text, shown in `ban list`");
+  add->add_flag("--literal", o->who.literal, "the name really has a *, a space at its end, or an invisible character");
   auto* until = add->add_option("--until", o->until, "end of the ban, such as 2026-11-30T09:00:00Z; default: none");
   add->add_option("--for", o->duration, "duration of the ban, such as 10m or 2h")->excludes(until);
 }

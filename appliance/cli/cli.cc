@@ -58,7 +58,7 @@ std::string queue_decisions(const std::string& config) {
 Result<bool> reload_file(const std::string& path, const std::string& text, NodeConfig& sources) {
   if (path == "-") return fail(kReloadRefused, "the configuration came from standard input");
   PH_ASSIGN(const std::string fresh, io::read_config_text(path));
-  settings::Outcome outcome = settings::parse(fresh, io::host_name());
+  settings::Outcome outcome = io::parse_config(fresh);
   for (const auto& d : outcome.diagnostics) log_warn("configuration_diagnosed", {{"diagnostic", d.to_string(path)}});
   if (!outcome.settings)
     return fail(kReloadRefused, fmt::format("{} has {}", path, counted(outcome.errors(), "error")));
@@ -118,7 +118,7 @@ int run_node(const std::string& config, Supervisor& supervisor) {
   };
   auto text = io::read_config_text(config);
   if (!text) return failed(kInvalid, text.error());
-  settings::Outcome outcome = settings::parse(*text, io::host_name());
+  settings::Outcome outcome = io::parse_config(*text);
   std::fputs(log_lines(outcome.to_string(config), host::journald_reads_stderr()).c_str(), stderr);
   if (!outcome.settings) return kInvalid;
   const auto stored = io::read_position(*text);
@@ -126,7 +126,7 @@ int run_node(const std::string& config, Supervisor& supervisor) {
   // An error of safety counts if it is in the file and in use. Those of the stored keys only raise the alarm.
   bool unsafe = outcome.errors() > 0;
   if (start.used != 0) {
-    outcome = settings::parse(start.overlay.over(*text), io::host_name());
+    outcome = io::parse_config(start.overlay.over(*text));
     unsafe = unsafe && outcome.errors() > 0;
   }
   std::optional<settings::Settings>& settings = outcome.settings;

@@ -163,7 +163,7 @@ int generate_users(const NodeOptions& options, const std::vector<std::string>& n
   return code;
 }
 
-/// Only warns about a deny rule without effect, because scripts for earlier releases expect success.
+/// The node refuses a deny rule without any effect. One that earlier rules overlap in part gets a warning.
 int append_rule(const NodeOptions& options, const security::Rule& rule) {
   int code = kDone;
   std::optional<std::string> overruled;

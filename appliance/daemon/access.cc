@@ -60,6 +60,7 @@ Result<node::AccessMaterial> read_access(const settings::Access& from) {
     PH_ASSIGN(tokens.keys, jwt_keys(*from.jwt));
     tokens.claims = {from.jwt->username_claim, from.jwt->acl_claim_name};
     tokens.audience = from.jwt->audience;
+    tokens.no_audience = from.jwt->no_audience;
     tokens.issuer = from.jwt->issuer;
     if (from.jwt->key_set) out.key_set = {*from.jwt->key_set, from.jwt->jwks_refresh};
     out.tokens = std::make_shared<const broker::TokenOptions>(std::move(tokens));

@@ -72,11 +72,11 @@ NodeConfig::NodeConfig(Daemon& node, std::string file, const config::Position& s
 }
 
 Result<> NodeConfig::reload_file(std::string file, std::string queue_decisions) {
-  settings::Outcome outcome = settings::parse(overlay_.over(file), io::host_name());
+  settings::Outcome outcome = io::parse_config(overlay_.over(file));
   const std::vector<settings::Diagnostic> unsafe = settings::unsafe_errors(outcome);
   PH_ASSIGN(settings::Settings fresh, valid_settings(std::move(outcome)));
   if (!unsafe.empty() && settings::node_part(file) != settings::node_part(file_)) {
-    if (settings::parse(file, io::host_name()).errors() > 0) return invalid_settings(unsafe);
+    if (io::parse_config(file).errors() > 0) return invalid_settings(unsafe);
     PH_TRY(refuse_new(unsafe));
   }
   PH_TRY(node_.reload(std::move(fresh), std::move(queue_decisions)));
@@ -98,9 +98,9 @@ Result<> NodeConfig::refuse_new(const std::vector<settings::Diagnostic>& unsafe)
 
 void NodeConfig::find_unsafe() {
   const std::string used = overlay_.over(file_);
-  unsafe_ = settings::unsafe_errors(settings::parse(used, io::host_name()));
+  unsafe_ = settings::unsafe_errors(io::parse_config(used));
   if (used == file_ || unsafe_.empty()) return;
-  const std::vector<settings::Diagnostic> own = settings::unsafe_errors(settings::parse(file_, io::host_name()));
+  const std::vector<settings::Diagnostic> own = settings::unsafe_errors(io::parse_config(file_));
   for (settings::Diagnostic& each : unsafe_) {
     const auto same = std::ranges::find(own, each.message, &settings::Diagnostic::message);
     each.place = same == own.end() ? settings::Place{} : same->place;
@@ -139,6 +139,8 @@ void NodeConfig::add_alarms(std::vector<admin::Alarm>& to) const {
                                       : fmt::format("cluster keys, error {}", i + 1),
                   each.message + "; " + each.hint});
   }
+  for (const auto& [id, text] : node_.assembly().access().store().dead_rules())
+    to.push_back({std::string(settings::kUnsafeAlarm), fmt::format("rule {} of `posthouse acl list`", id), text});
 }
 
 Result<NodeConfig::Checked> NodeConfig::prepare(const Step& step) const {

@@ -7,6 +7,7 @@
 #include "core/settings/document.h"
 #include "io/config_files.h"
 #include "io/config_places.h"
+#include "io/encryption.h"
 #include "io/text_file.h"
 
 namespace ph::io {
@@ -21,6 +22,32 @@ std::string host_name() {
   std::string out(name);
   out.resize(std::min(out.find('.'), out.size()));
   return out.empty() ? "localhost" : out;
+}
+
+void check_encryption(settings::Outcome& outcome) {
+  const auto& used = outcome.settings;
+  if (!used || !used->system || used->system->encrypt == settings::DiskEncryption::none) return;
+  // The data directory does not exist before the first start, but on the appliance it lies on the partition of /var.
+  if (is_encrypted(is_appliance() ? "/var" : used->node.data_dir)) return;
+  const auto exists = [](const char* path) { return ::access(path, F_OK) == 0; };
+  // With all of these, `posthouse reset all` encrypts the data, and the alarm data_not_encrypted says so.
+  const char* const obstacle = !is_appliance()                      ? "this machine does not run the appliance image"
+                               : !exists("/sys/class/tpmrm/tpmrm0") ? "this machine has no TPM 2.0"
+                               : !exists("/run/systemd/tpm2-pcr-public-key.pem")
+                                   ? "the image was built without --secure-boot"
+                                   : nullptr;
+  if (!obstacle) return;
+  outcome.diagnostics.push_back(
+      {.place = outcome.system.value_or(settings::Place{}),
+       .message = std::string("`system.encrypt` leaves the data unencrypted, because ") + obstacle,
+       .hint = "remove the key, or use an appliance with a TPM 2.0 and a signed image",
+       .unsafe = true});
+}
+
+settings::Outcome parse_config(const std::string& text) {
+  settings::Outcome out = settings::parse(text, host_name());
+  check_encryption(out);
+  return out;
 }
 
 Result<settings::Outcome> load_config(const std::string& path) {

@@ -17,6 +17,12 @@ std::string host_name();
 /// Returns whether this machine runs the appliance image, which applies the table [system].
 bool is_appliance();
 
+/// Adds an error of safety if the configuration asks for encrypted data, and this machine cannot provide that.
+void check_encryption(settings::Outcome& outcome);
+
+/// Returns settings::parse() for this machine, with check_encryption().
+settings::Outcome parse_config(const std::string& text);
+
 /// Reads and parses a configuration. Returns an error only if the file is unreadable; errors in its text are in the
 /// outcome.
 Result<settings::Outcome> load_config(const std::string& path);

@@ -6,7 +6,9 @@
 
 #include <algorithm>
 #include <cerrno>
+#include <cstdlib>
 #include <cstring>
+#include <filesystem>
 #include <set>
 
 #include "base/base64.h"
@@ -17,6 +19,7 @@
 #include "core/security/psk.h"
 #include "core/security/rows.h"
 #include "io/clock.h"
+#include "io/config_file.h"
 #include "io/fleet_issuer.h"
 #include "io/text_file.h"
 #include "io/tls/crypto.h"
@@ -34,6 +37,18 @@ using Kind = NamedFile::Kind;
 
 std::string date_of(WallTime t) {
   return to_rfc3339(t).substr(0, 10);
+}
+
+/// Returns true if the directories above a file let other users pass. The container has no other users, and its engine
+/// mounts secrets with fixed modes.
+bool others_reach(const std::string& path) {
+  if (std::getenv("POSTHOUSE_VOLUME")) return false;  // NOLINT(concurrency-mt-unsafe): no thread changes it
+  std::error_code ignored;
+  for (auto folder = std::filesystem::canonical(path, ignored); folder.has_relative_path();) {
+    folder = folder.parent_path();
+    if (struct stat info{}; ::stat(folder.c_str(), &info) == 0 && (info.st_mode & S_IXOTH) == 0) return false;
+  }
+  return true;
 }
 
 class FileCheck {
@@ -153,9 +168,11 @@ class FileCheck {
     const bool secret = file.kind == Kind::key || file.kind == Kind::passwords || file.kind == Kind::psk ||
                         file.kind == Kind::jwt_secret || file.kind == Kind::server_key ||
                         file.kind == Kind::server_secret;
-    if (secret && (info.st_mode & S_IROTH) != 0)
-      add(Severity::warning, file.place, file.path + ": every user of this machine can read it",
-          "chmod o= " + file.path);
+    if (secret && (info.st_mode & S_IROTH) != 0 && others_reach(file.path))
+      outcome_.diagnostics.push_back({.place = file.place,
+                                      .message = file.path + ": every user of this machine can read it",
+                                      .hint = "chmod o= " + file.path,
+                                      .unsafe = true});
     if (::access(file.path.c_str(), R_OK) != 0)
       return add(Severity::warning, file.place, file.path + ": " + std::strerror(errno),
                  "what is in it was not checked"),
@@ -240,6 +257,7 @@ class FileCheck {
 
 void check_files(settings::Outcome& outcome) {
   FileCheck(outcome).run();
+  check_encryption(outcome);
   std::ranges::stable_sort(outcome.diagnostics, {}, &Diagnostic::place);
 }
 

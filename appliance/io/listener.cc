@@ -16,6 +16,7 @@
 
 #include "base/log.h"
 #include "base/number_text.h"
+#include "core/security/address.h"
 #include "io/clock.h"
 #include "io/descriptor_limit.h"
 #include "io/input_watch.h"
@@ -70,6 +71,15 @@ class Acceptor final : public std::enable_shared_from_this<Acceptor> {
   const port::Endpoint& local() const { return local_; }
 
  private:
+  bool is_listed_proxy(const std::string& peer) const {
+    if (state_->options.proxies.empty()) return true;
+    const auto address = security::address_of_peer(peer);
+    return address && std::ranges::any_of(state_->options.proxies, [&](const std::string& text) {
+             const auto network = security::parse_network(text);
+             return network && network->contains(*address);
+           });
+  }
+
   void accept_some() {
     const auto self = shared_from_this();
     // With an empty queue, accept4() creates and destroys a socket, which costs a tenth of a whole CONNECT.
@@ -89,6 +99,12 @@ class Acceptor final : public std::enable_shared_from_this<Acceptor> {
         loop_.counters.refused_descriptors.add();
         return pause(EMFILE);
       }
+      port::Peer peer = peer_of(descriptor, from);
+      if (!is_listed_proxy(peer.address)) {
+        ::close(descriptor);
+        log_warn("proxy_not_listed", {{"listener", local().to_string()}, {"peer", peer.address}});
+        continue;
+      }
       // Counted before it is compared: listeners of other loops may count at the same time.
       const size_t most = PeerBudget::accepted_max(state_->options.connections_max);
       if (state_->options.live->fetch_add(1, std::memory_order_relaxed) >= most) {
@@ -99,7 +115,7 @@ class Acceptor final : public std::enable_shared_from_this<Acceptor> {
                  {{"listener", local().to_string()}, {"connections_max", state_->options.connections_max}});
         continue;
       }
-      std::make_shared<Socket>(loop_)->accepted(descriptor, peer_of(descriptor, from), state_);
+      std::make_shared<Socket>(loop_)->accepted(descriptor, std::move(peer), state_);
       if (state_->stopped) return;
     }
   }

@@ -8,8 +8,7 @@ namespace {
 
 security::PolicyData policy_of(const settings::Access& from, const settings::Authz& authz, const std::string& realm) {
   security::PolicyData out;
-  static_cast<security::PolicyOptions&>(out) = {authz.default_rules, authz.no_match, authz.on_deny, authz.reads,
-                                                authz.rules_see_mountpoint};
+  static_cast<security::PolicyOptions&>(out) = settings::policy_options(from, authz);
   out.realm = realm;
   for (const security::Rule& rule : from.rules)
     if (rule.realm == realm) out.rules.push_back(rule);

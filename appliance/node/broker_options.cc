@@ -69,7 +69,7 @@ broker::ListenerOptions dashboard_listener(const std::string& socket) {
   broker::ListenerOptions out({socket, 0}, nullptr, kConnectionsMax, false);
   out.protocol = settings::ListenerProtocol::ws;
   out.path = "/mqtt";
-  out.proxy_protocol = true;
+  out.proxy_protocol.on = true;
   return out;
 }
 

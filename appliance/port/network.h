@@ -198,8 +198,9 @@ struct ListenOptions {
   std::vector<std::string> websocket_origins;  // not empty: web origins that may connect; "*" matches within a label
   Duration open_timeout{};                     // from accept to on_open(); zero: only the limits of each phase apply
   CertificateField certificate_field = CertificateField::common_name;
-  Duration handshake_timeout{};  // for TLS, from the first message of the client; zero: the default of the loop
-  bool tcp_keepalive = true;     // false: the protocol has a heartbeat of its own
+  Duration handshake_timeout{};        // for TLS, from the first message of the client; zero: the default of the loop
+  bool tcp_keepalive = true;           // false: the protocol has a heartbeat of its own
+  std::vector<std::string> proxies{};  // with proxy_protocol, only these networks may connect; empty: all
 };
 
 class Listener {

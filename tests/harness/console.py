@@ -10,7 +10,7 @@ import pytest
 
 from harness.waiting import patience
 
-NODE = '[[listener]]\nbind = "[::]:1883"\n'
+NODE = '[[listener]]\nbind = "[::]:1883"\ntls = false\n'
 # The image's files lie over those of this machine, and all changes are lost with the namespace.
 SETUP = """set -e
 mount -t tmpfs tmpfs /run
@@ -20,7 +20,7 @@ for place in usr/lib etc var/lib; do
 done
 mkdir -p /usr/lib/posthouse/settings /var/lib/posthouse-system /etc/posthouse /run/systemd/network
 touch /usr/lib/posthouse/appliance
-printf '[[listener]]\\nbind = "[::]:1883"\\n' >/usr/lib/posthouse/settings/posthouse.toml
+printf '[[listener]]\\nbind = "[::]:1883"\\ntls = false\\n' >/usr/lib/posthouse/settings/posthouse.toml
 ip link set lo up
 set +e
 """

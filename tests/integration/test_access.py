@@ -88,7 +88,7 @@ def test_clients_of_the_machine_itself_subscribe_to_everything_by_default(gatewa
 
 
 def test_nobody_else_subscribes_to_everything_by_default(gateway, net, subscribe):
-    node = gateway(listener={"bind": f"0.0.0.0:{net.ports.take()}", "allow_anonymous": True})
+    node = gateway(listener={"bind": f"0.0.0.0:{net.ports.take()}", "tls": False, "allow_anonymous": True})
     for wanted in ("#", "+/#", "$SYS/#", "$SYS/broker/uptime"):
         denied = subscribe(node, wanted)
         wait_until(lambda: "denied" in denied.text() or "128" in denied.text(), SECONDS, denied.text)
@@ -213,9 +213,10 @@ def test_many_users_are_imported(gateway, tmp_path):
     assert json.loads(cli(node, "users", "list", "--json"))["meta"]["count"] == 5000
 
 
-def test_a_deny_rule_behind_a_matching_allow_rule_gets_a_warning(gateway):
-    node = gateway()
+def test_a_deny_rule_behind_a_matching_allow_rule_is_refused_or_gets_a_warning(gateway):
+    node = gateway({"authz": {"no_match": "allow"}})
     cli(node, "acl", "add", "allow", "meters/%u/#", "--action", "publish")
+    assert "never applies" in cli(node, "acl", "add", "deny", "meters/m17/a", "--user", "m17", "--action", "publish", code=2)
     for arguments, warns in {"meters/m17/a --user m17": True, "meters/m17/b": True, "meters/%u/c --user m17": True,
                              "meters/m17/d --user m18": False, "meters/m17/e --action subscribe": False, "other": False}.items():
         done = node.command("acl", "add", "deny", *arguments.split(), "-c", node.config_path)
@@ -482,7 +483,7 @@ def test_tokens_of_every_algorithm_let_clients_in(gateway, tmp_path):
     point = openssl("ec", "-in", str(ec), "-pubout", "-outform", "DER")[-64:]
     jwks = tmp_path / "jwks.json"
     jwks.write_text(json.dumps({"keys": [{"kty": "EC", "crv": "P-256", "kid": "e1", "use": "sig", "x": b64(point[:32]), "y": b64(point[32:])}]}))
-    node = gateway({"jwt": {"secret": "s3cret", "public_key_file": public, "jwks_file": jwks}, "authz": {"no_match": "deny"},
+    node = gateway({"jwt": {"no_audience": True, "secret": "s3cret", "public_key_file": public, "jwks_file": jwks}, "authz": {"no_match": "deny"},
                     "acl": [{"permission": "allow", "action": "publish", "topics": ["u/%u"]}]}, {"allow_anonymous": False})
     claims = {"username": "max", "exp": int(time.time()) + 600, "acl": {"pub": ["own/%u/#"]}}
     good = {"HS256": token(claims, hs(b"s3cret"), "HS256"), "HS384": token(claims, hs(b"s3cret", "sha384"), "HS384"),
@@ -503,7 +504,7 @@ def test_tokens_of_every_algorithm_let_clients_in(gateway, tmp_path):
 
 
 def test_a_client_is_put_out_when_its_token_ends(gateway, subscribe):
-    node = gateway({"jwt": {"secret": "k"}}, {"allow_anonymous": False})
+    node = gateway({"jwt": {"secret": "k", "no_audience": True}}, {"allow_anonymous": False})
     sub = subscribe(node, "a", user="x:" + token({"sub": "s", "exp": time.time() + 3}, hs(b"k"), "HS256"))
     assert "Subscribed" in sub.text()
     wait_until(lambda: mqtt(node, "logins_expired") == 1, SECONDS, sub.text)

@@ -13,7 +13,7 @@ from harness.waiting import wait_until
 @pytest.fixture
 def node(net):
     return net.node("gw", listener=True, api={"bind": f"127.0.0.1:{net.ports.take()}"},
-                    broker={"inflight_max": 10, "jwt": {"secret": "hidden" * 8}}).start()
+                    broker={"inflight_max": 10, "jwt": {"secret": "hidden" * 8, "audience": "mqtt"}}).start()
 
 
 def code_of(node, path, **body):

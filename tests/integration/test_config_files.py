@@ -6,8 +6,8 @@ import pytest
 from harness.waiting import patience, wait_until
 
 LINES = {"password_file": "[broker.authn]\npassword_file = \"{}\"\n", "psk": "[broker.psk]\nfile = \"{}\"\n",
-         "jwks": "[broker.jwt]\njwks_file = \"{}\"\n", "jwt_key": "[broker.jwt]\npublic_key_file = \"{}\"\n",
-         "secret": "[broker.jwt]\nsecret_file = \"{}\"\n", "ca": "[broker.http]\nca = \"{}\"\nurl = \"https://127.0.0.1:1/x\"\n"}
+         "jwks": "[broker.jwt]\njwks_file = \"{}\"\nno_audience = true\n", "jwt_key": "[broker.jwt]\npublic_key_file = \"{}\"\nno_audience = true\n",
+         "secret": "[broker.jwt]\nsecret_file = \"{}\"\nno_audience = true\n", "ca": "[broker.http]\nca = \"{}\"\nurl = \"https://127.0.0.1:1/x\"\n"}
 GOOD = {"password_file": "", "psk": "a:00112233445566778899aabbccddeeff\n", "jwks": '{"keys": [{"kty": "oct", "k": "c2VjcmV0LXNlY3JldC1zZWNyZXQtc2VjcmV0"}]}', "secret": "s\n"}
 BAD = {"password_file": "alice\n", "psk": "a:0g\n", "jwks": "{", "jwt_key": "no key", "secret": "\n", "ca": "no certificate"}
 
@@ -133,6 +133,6 @@ def test_all_of_it_is_told_at_once(check, tmp_path):
 
 def test_what_runs_is_accepted(check, program, tmp_path):
     text = BASE.format(data=tmp_path / "a/b/data", socket=tmp_path / "api.sock",
-                       more='[[listener]]\nbind = "localhost:0"\n[[listener]]\nbind = "0.0.0.0:0"\n')
+                       more='[[listener]]\nbind = "localhost:0"\n[[listener]]\nbind = "0.0.0.0:0"\ntls = false\n')
     assert check(text)[0] == 0, check(text)
     assert fails_at_start(program, tmp_path / "posthouse.toml") is None

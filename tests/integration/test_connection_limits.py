@@ -25,9 +25,9 @@ BROWSER = ("GET /mqtt HTTP/1.1\r\nHost: gw.example:8083\r\nConnection: keep-aliv
 @pytest.mark.parametrize("address, other", [("127.0.0.1", "127.0.0.1"), ("[::]", "127.0.0.1"), ("127.0.0.1", "")])
 def test_a_second_node_on_a_port_is_refused_however_many_workers_either_has(net, address, other):
     port = net.ports.take()
-    first = net.node("first", listener=[{"bind": f"{address}:{port}", "allow_anonymous": True}], broker={"workers": 3}).start()
+    first = net.node("first", listener=[{"bind": f"{address}:{port}", "tls": False, "allow_anonymous": True}], broker={"workers": 3}).start()
     for workers in (1, 3):
-        second = net.node(f"second-{workers}", listener=[{"bind": f"{other}:{port}"}], broker={"workers": workers}).launch()
+        second = net.node(f"second-{workers}", listener=[{"bind": f"{other}:{port}", "tls": False}], broker={"workers": workers}).launch()
         assert second.process.wait(patience(WAIT)) == 1
         assert re.search(rf"net\.in_use.*{port}", second.log()), second.log()
         second.process = None

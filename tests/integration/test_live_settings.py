@@ -93,11 +93,13 @@ def in_realm(key, value):
     """Returns a change that adds a realm, and sets the key. Realms exclude [broker.http_authz]."""
     def edit(tables):
         del tables["broker"]["http_authz"]
-        tables["broker"].update(authz={"reads": "delivery"}, realm=[{"name": "plant"}])
+        tables["broker"].update(authz={"reads": "delivery", "no_match": "allow"}, realm=[{"name": "plant", "no_match": "allow"}])
         path, name = key.rsplit(".", 1)
         if path == "listener":  # the client of the first listener would be disconnected
             tables["listener"].insert(0, {"bind": "127.0.0.2:" + tables["listener"][0]["bind"].split(":")[1]})
         table_at(tables, path)[name] = value
+        port = tables["listener"][0]["bind"].split(":")[1]
+        tables["listener"].append({"bind": f"127.0.0.3:{port}", "realm": tables["broker"]["realm"][0]["name"]})
         return value
     return edit
 
@@ -138,7 +140,7 @@ class Everything:
                     "consumer": [{"name": "billing", "keys": [], "categories": ["clicks"]}]},
             broker={
                 "rewrite": [{"from": "old/+", "to": "new/{1}"}], "auto_subscribe": [{"filter": "inbox/%c"}],
-                "authn": {"password_file": folder / "users"}, "authz": {}, "jwt": {"secret_file": folder / "jwt.secret"},
+                "authn": {"password_file": folder / "users"}, "authz": {}, "jwt": {"secret_file": folder / "jwt.secret", "audience": "app"},
                 "psk": {"file": folder / "psk"}, "psk_identity": [{"identity": "m", "key": "4f1c0e6b4a0f1d7a9c7e0d5b3a2f8e61"}],
                 "http": {"url": web + "authn"}, "http_authz": {"url": web + "authz"}, "user": [{"username": "u", "password_hash": HASH}],
                 "acl": [{"permission": "allow", "username": "admin"}, {"permission": "allow", "topics": ["load/#"]}], "flapping_detect": {}})
@@ -212,6 +214,9 @@ class Everything:
             "route.to": ["files"],
             "route.spool.on_full": {"on_full": "drop_oldest", "size_max": "1GiB"},
             "listener.bind": address,
+            "listener.proxies": {"proxies": ["10.0.0.2"], "proxy_protocol": True},
+            "input.proxies": {"proxies": ["10.0.0.2"], "proxy_protocol": True},
+            "broker.jwt.no_audience": {"no_audience": True, "audience": None},
             "listener.origins": {"origins": ["https://a.example"], "protocol": "ws"},
             "listener.path": {"path": "/other", "protocol": "ws"},
             "listener.authn": ["users"],
@@ -322,7 +327,7 @@ def test_each_key(everything, full):
             client = None
     assert not wrong, "\n".join(map(str, wrong))
     with_tls = "tls psk tls_profile tls_version_min ca cert key crl client_certificate certificate_as certificate_field"
-    for_logins = "allow_anonymous proxy_protocol clientid_prefix username_as_clientid"  # a proxy ends anonymous logins
+    for_logins = "allow_anonymous proxy_protocol proxies clientid_prefix username_as_clientid"  # a proxy ends anonymous logins
     refusing = {f"listener.{name}" for name in f"{with_tls} {for_logins}".split()} - omitted
     assert not disconnecting ^ refusing, str(disconnecting ^ refusing)
     node.stop()

@@ -5,6 +5,7 @@ import re
 import shutil
 import stat
 import subprocess
+import tempfile
 
 import pytest
 from harness import readers, writers
@@ -72,17 +73,19 @@ def test_only_chunks_are_open_to_others(net, tmp_path, made):
     net.stop()
 
 
-def test_config_check_warns_about_a_key_that_everybody_can_read(net, tmp_path):
-    pki = tmp_path / "pki"
+def test_config_check_refuses_a_key_that_everybody_can_read(net):
     node = net.receiver("far")
-    assert node.command("pki", "init", str(pki)).returncode == 0
-    assert node.command("pki", "issue", str(pki), "far").returncode == 0
-    node.tables["tls"] = {"ca": pki / "ca.crt", "cert": pki / "far.crt", "key": pki / "far.key"}
-    node.write_config()
-    assert "can read it" not in node.command("config", "check", str(node.config_path)).stdout
-    (pki / "far.key").chmod(0o644)
-    checked = node.command("config", "check", str(node.config_path))
-    assert checked.returncode == 0 and "every user of this machine can read it" in checked.stdout + checked.stderr
+    with tempfile.TemporaryDirectory(dir="/tmp") as folder:
+        pki = pathlib.Path(folder, "pki")
+        assert node.command("pki", "init", str(pki)).returncode == 0
+        assert node.command("pki", "issue", str(pki), "far").returncode == 0
+        node.tables["tls"] = {"ca": pki / "ca.crt", "cert": pki / "far.crt", "key": pki / "far.key"}
+        node.write_config()
+        for opened, mode in ((pki, 0o755), (pki / "far.key", 0o644), (pki.parent, 0o755)):
+            assert node.command("config", "check", str(node.config_path)).returncode == 0
+            opened.chmod(mode)
+        checked = node.command("config", "check", str(node.config_path))
+    assert checked.returncode == 2 and "every user of this machine can read it" in checked.stderr
 
 
 def blocked(node):

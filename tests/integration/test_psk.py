@@ -138,7 +138,7 @@ def test_users_and_keys_are_read_again_and_clients_with_old_ones_are_dropped(gat
     users, keys, secret = tmp_path / "passwd", tmp_path / "psk", tmp_path / "secret"
     passwd(users, {"ann": "a", "bob": "b"})
     secret.write_text("one\n")
-    node = gateway({"authn": {"password_file": users}, "jwt": {"secret_file": secret}}, {"allow_anonymous": False})
+    node = gateway({"authn": {"password_file": users}, "jwt": {"secret_file": secret, "no_audience": True}}, {"allow_anonymous": False})
     ann, bob = subscribe(node, "t/#", user="ann:a"), subscribe(node, "t/#", user="bob:b")
     told = subscribe(node, "t/#", user="x:" + token({"sub": "s", "exp": time.time() + 600}, hs(b"one"), "HS256"))
     users.unlink()

@@ -77,7 +77,7 @@ def test_listeners_move_while_clients_stay(net):
     holder = socket.create_server(("127.0.0.1", taken))
 
     def reload(bind, reloads):
-        node.tables["listener"][0].update(bind=bind, allow_anonymous=True)
+        node.tables["listener"][0].update(bind=bind, tls=False, allow_anonymous=True)
         node.write_config()
         node.process.send_signal(signal.SIGHUP)
         return wait_until(lambda: (found := node.status()["configuration"])["reloads"] == reloads and found, 30)

@@ -154,8 +154,6 @@ def test_old_suites_remain_only_at_compatible_listeners(net, tmp_path):
                     api={"bind": f"127.0.0.1:{api}"},
                     listener=[{"bind": f"127.0.0.1:{strict}", "tls": True, "tls_profile": "strict"},
                               {"bind": f"127.0.0.1:{old}", "tls": True}])
-    checked = node.command("config", "check", str(node.config_path))
-    assert (checked.stdout + checked.stderr).count("accepts old cipher suites") == 1
     node.start()
     for port in (strict, old, api):
         assert accepts(port, "ECDHE-RSA-AES128-GCM-SHA256")

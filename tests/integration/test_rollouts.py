@@ -124,7 +124,7 @@ def test_a_local_change_stays_until_a_plan_overwrites_it(shops):
     (gateway,) = shops.start_gateways("shop-1")
     shops.roll_out([gateway])
     shops.wait_phases("done")
-    secret = '\n[broker.jwt]\nsecret = "%s"\n'
+    secret = '\n[broker.jwt]\naudience = "mqtt"\nsecret = "%s"\n'
     must(gateway, "config", "apply", "--no-confirm", text=gateway.config_path.read_text() + secret % ("hidden" * 8))
     shops.roll_out([gateway], site="next")
     shops.wait_phases("edited")

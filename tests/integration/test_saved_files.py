@@ -39,7 +39,7 @@ def test_each_file_of_a_node_may_have_each_encoding(gateway, tmp_path, form):  #
         return tmp_path / name
     digest = hash_of(tmp_path, "x", "word")
     node = gateway({"authn": {"password_file": saved("passwd", f"ann:{digest}\n  bob:{digest}\n")},
-                    "jwt": {"secret_file": saved("secret", "key\n")}},
+                    "jwt": {"secret_file": saved("secret", "key\n"), "no_audience": True}, "authz": {"no_match": "allow"}},
                    {"allow_anonymous": False}, start=False)
     node.config_path.write_bytes(FORMS[form](node.config_path.read_text()))
     node.start()
@@ -95,7 +95,7 @@ def test_users_of_emqx_are_imported(gateway, tmp_path):  # noqa: F811
 
 
 def test_a_deny_rule_behind_four_mebibytes_is_imported(gateway, tmp_path):  # noqa: F811
-    node = gateway()
+    node = gateway({"authz": {"no_match": "deny"}})
     (tmp_path / "acl").write_text("topic readwrite #\n" + "# a comment\n" * 400_000 + "topic deny secret\n")
     verb(node, "acl", "import", tmp_path / "acl")
     node.host = "127.0.0.1"
@@ -103,7 +103,7 @@ def test_a_deny_rule_behind_four_mebibytes_is_imported(gateway, tmp_path):  # no
 
 
 def test_a_deny_rule_that_a_present_rule_would_overrule_is_refused(gateway):  # noqa: F811
-    node, first = gateway(), b"user ann\ntopic a/#\ntopic deny a/old\n"
+    node, first = gateway({"authz": {"no_match": "deny"}}), b"user ann\ntopic a/#\ntopic deny a/old\n"
     for _ in range(2):
         verb(node, "acl", "import", "-", given=first)
     assert "`deny a/new` would have no effect" in verb(node, "acl", "import", "-", given=first + b"topic deny a/new\n", code=2)

@@ -35,7 +35,7 @@ printf 'x' >>/etc/posthouse/posthouse.toml
 posthouse system apply; echo "later $?"; nft list ruleset
 """)
     boot, later = said.split("valid 0")
-    assert "boot 1" in boot and "posthouse.toml:3:1: error: unknown key `port`" in said, said
+    assert "boot 1" in boot and "posthouse.toml:4:1: error: unknown key `port`" in said, said
     assert "Address=192.0.2.10/24" in boot and "tcp dport 22 accept" in boot and "1883" not in boot, boot
     assert "later 1" in later and "nothing was changed" in later and "tcp dport 1883 accept" in later, later
 

@@ -18,14 +18,12 @@ def login(node, password, name="c"):
 
 
 def test_tokens_of_other_applications_are_refused(gateway):  # noqa: F811
-    node = gateway({"jwt": {"secret": "k"}}, {"allow_anonymous": False})
-    checked = node.command("config", "check", str(node.config_path), "--deny-warnings", "--json")
-    (advice,) = json.loads(checked.stdout)["diagnostics"]
-    assert (checked.returncode, advice["severity"]) == (0, "note") and "has no `audience`" in advice["message"]
+    node = gateway({"jwt": {"secret": "k", "audience": "wiki"}}, {"allow_anonymous": False})
 
     def signed(**claims):
         return token({"sub": "s", "exp": time.time() + 600, **claims}, hs(b"k"), "HS256")
-    foreign, own = login(node, signed(aud="wiki", iss="us"), "foreign"), login(node, signed(aud="mqtt", iss="us"), "own")
+    foreign = login(node, signed(aud="wiki", iss="us"), "foreign")
+    own = login(node, signed(aud=["wiki", "mqtt"], iss="us"), "own")
     node.tables["broker"]["jwt"].update(audience="mqtt", issuer="us")
     node.write_config()
     reload(node)
@@ -76,7 +74,8 @@ def test_keys_follow_their_url_and_outlast_its_outage(gateway, provider, tmp_pat
         provider.status, provider.body, before = status, body, provider.requests
         wait_until(lambda: provider.requests > before + 1, 30)
     provider.body = sets["old"]
-    node = gateway({"jwt": {"jwks_url": f"http://127.0.0.1:{provider.server_port}/keys", "jwks_refresh": "1s"}},
+    node = gateway({"jwt": {"jwks_url": f"http://127.0.0.1:{provider.server_port}/keys", "jwks_refresh": "1s",
+                            "no_audience": True}},
                    {"allow_anonymous": False})
     serve(200, sets["old"])
     client = login(node, tokens["old"], "first")

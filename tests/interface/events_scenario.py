@@ -34,7 +34,7 @@ def start(probe):
     far = net.receiver("far", categories_max=1, lsd=f"127.0.0.1:{net.ports.take()}")
     api = {"bind": f"127.0.0.1:{net.ports.take()}"}
     edge = net.node("edge", agent={"rotate_age": "1s"}, listener=True, api=api,
-                    broker={"sys_interval": "1s", "workers": 1, "authz": {"default_rules": False}},
+                    broker={"sys_interval": "1s", "workers": 1, "authz": {"default_rules": False, "no_match": "allow"}},
                     upstreams={"next": [far.link], "gone": [f"127.0.0.1:{net.ports.take()}"],
                                "lsd": {"protocol": "lsd", "addresses": [far.tables["receiver"]["lsd"]]}},
                     routes=[{"name": "all", "to": ["next"]}, {"name": "old", "categories": ["old"], "to": ["lsd"]},

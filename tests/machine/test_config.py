@@ -10,6 +10,7 @@ DONE, FAILED, INVALID, NOT_STARTED, STALE, PENDING, WOULD_LOSE = range(7)
 BASE = """[[listener]]
 name = "mqtt"
 bind = "[::]:1883"
+tls = false
 allow_anonymous = true
 """
 # sshd has this port, so a daemon that needs it does not start.

@@ -8,6 +8,7 @@ from administrator import create_key
 CONFIGURATION = """[[listener]]
 name = "mqtt"
 bind = "[::]:1883"
+tls = false
 allow_anonymous = true
 """
 

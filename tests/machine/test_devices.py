@@ -15,6 +15,7 @@ CONFIGURATION = "/etc/posthouse/posthouse.toml"
 BASE = """[[listener]]
 name = "mqtt"
 bind = "[::]:1883"
+tls = false
 allow_anonymous = true
 """
 CARDS = ("52:54:00:12:34:56", "52:54:00:12:34:99")

@@ -15,6 +15,7 @@ from updates import Server, running, wait_until_good
 CONFIGURATION = """[[listener]]
 name = "mqtt"
 bind = "[::]:1883"
+tls = false
 allow_anonymous = true
 [system]
 encrypt = "tpm2"
@@ -129,9 +130,8 @@ def test_a_reset_destroys_the_keys(encrypted):
     encrypted.run(f"! test -e {MARK}")
 
 
-def test_a_machine_without_a_tpm_starts_and_raises_an_alarm(new_machine, signed, settings):
+def test_a_machine_without_a_tpm_refuses_the_configuration(new_machine, signed, settings):
     machine = new_machine(image=signed, files=settings).start()
-    machine.wait_for_mqtt(400)
-    assert not is_encrypted(machine) and "data_not_encrypted" in alarms(machine)
-    machine.wait(lambda: "ALARM data_not_encrypted" in machine.serial(), "the alarm on the console", machine.seconds() + 60)
+    machine.wait(lambda: "leaves the data unencrypted" in machine.serial(), "the error on the console", 400)
+    assert not is_encrypted(machine) and machine.connack() == b""
     assert "no TPM 2.0" in machine.serial()

@@ -2,6 +2,7 @@
 CONFIGURATION = """[[listener]]
 name = "mqtt"
 bind = "[::]:1883"
+tls = false
 allow_anonymous = true
 """
 

@@ -11,6 +11,7 @@ from harness.opensearch_mock import MockOpenSearch
 GATEWAY = """[[listener]]
 name = "mqtt"
 bind = "[::]:1883"
+tls = false
 allow_anonymous = true
 [[upstream]]
 name = "index"

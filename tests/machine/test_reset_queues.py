@@ -2,6 +2,7 @@
 BROKER = """[[listener]]
 name = "mqtt"
 bind = "[::]:1883"
+tls = false
 allow_anonymous = true
 """
 ROUTE = """[[upstream]]

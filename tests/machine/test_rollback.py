@@ -28,6 +28,7 @@ SIGNATURE = slice(16, 80)  # see appliance/host/update/update_file.h
 LISTENER = """[[listener]]
 name = "mqtt"
 bind = "[::]:1883"
+tls = false
 allow_anonymous = true
 """
 CONFIGURATION = LISTENER + """

@@ -12,6 +12,7 @@ from machine import SERVERS, free_port
 BROKER = """[[listener]]
 name = "mqtt"
 bind = "[::]:1883"
+tls = false
 allow_anonymous = true
 """
 FAR = BROKER + """[receiver]

@@ -5,7 +5,7 @@ import pytest
 
 from administrator import create_key
 
-LISTENER = '[[listener]]\nname = "{}"\nbind = "{}"\nallow_anonymous = true\n'
+LISTENER = '[[listener]]\nname = "{}"\nbind = "{}"\ntls = false\nallow_anonymous = true\n'
 BASE = LISTENER.format("mqtt", "[::]:1883")
 
 

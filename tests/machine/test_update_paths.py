@@ -21,6 +21,7 @@ from harness import previous
 BASE = """[[listener]]
 name = "mqtt"
 bind = "[::]:1883"
+tls = false
 allow_anonymous = true
 [receiver]
 dir = "/var/lib/posthouse/events"

@@ -11,6 +11,7 @@ CONFIGURATION = """# Configuration of this virtual machine. Everyone who reaches
 [[listener]]
 name = "mqtt"
 bind = "[::]:1883"
+tls = false
 allow_anonymous = true
 """
 PORTS = {22: 2222, 1883: 1883, 3706: 3706}

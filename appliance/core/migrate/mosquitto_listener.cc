@@ -27,6 +27,7 @@ class ListenerWriter {
     if (tls_) certificates();
     refuse_idle_restrictions();
     client_ids();
+    if (!tls_ && !psk_) toml_.key("tls", "false");
     if (const auto most = o_.number("max_connections"); most && *most > 0)
       toml_.key("connections_max", std::to_string(std::min<int64_t>(*most, 1'000'000)));
     copy("mount_point", "mountpoint");
@@ -73,7 +74,11 @@ class ListenerWriter {
     std::ranges::replace_if(versions, [](char c) { return c == ' ' || c == '\t'; }, ',');
     if (!versions.contains(",3,") || !versions.contains(",4,") || !versions.contains(",5,"))
       refuse("accept_protocol_versions", "all versions of MQTT are accepted");
-    if (o_.has("enable_proxy_protocol")) toml_.key("proxy_protocol", "true");
+    if (o_.has("enable_proxy_protocol")) {
+      toml_.key("proxy_protocol", "true");
+      toml_.key("proxies", R"(["127.0.0.1", "::1"])");
+      toml_.note("list your load balancers in `proxies`; Mosquitto lets each client claim any address");
+    }
     if (name != "websockets") return;
     toml_.key("protocol", "\"ws\"");
     toml_.key("path", "\"/mqtt\"");

@@ -1,9 +1,12 @@
 #include "core/migrate/mosquitto_realm.h"
 
 #include <algorithm>
+#include <ranges>
 
 #include "core/migrate/mosquitto_dynsec.h"
+#include "core/security/lint.h"
 #include "core/security/password.h"
+#include "core/security/psk.h"
 
 namespace ph::migrate {
 namespace {
@@ -118,6 +121,8 @@ void write_users(const MosquittoRealm& realm, TomlOutput& to) {
     realm_table("[[broker.psk_identity]]", realm, to);
     to.key("identity", toml_text(key.name));
     to.key("key", toml_text(key.hash));
+    if (key.hash.size() < 2 * security::kPskBytesAdvised)
+      to.line("allow_short_key = true  # it can be guessed: replace it");
   }
 }
 
@@ -132,6 +137,23 @@ void write_rule(const security::Rule& rule, const MosquittoRealm& realm, TomlOut
   for (const security::TopicRule& topic : rule.topics) topics.push_back(security::to_string(topic));
   if (!topics.empty()) to.key("topics", toml_list(topics));
   if (rule.literal) to.key("literal", "true");
+}
+
+/// Removes the denied topics that earlier rules allow. They had no effect in Mosquitto either, and would be errors
+/// here.
+void remove_overruled(std::vector<security::Rule>& rules, security::Reads reads, TomlOutput& to) {
+  security::PolicyData options;
+  options.reads = reads;
+  std::vector<const security::Rule*> all;
+  for (const security::Rule& rule : rules) all.push_back(&rule);
+  const std::vector<security::RuleFault> faults = security::lint_rules(security::Policy(options), all, SIZE_MAX);
+  for (const security::RuleFault& fault : faults | std::views::reverse) {
+    if (!fault.covered_by) continue;
+    to.note(fault.message + "; it is left out");
+    std::vector<security::TopicRule>& topics = rules[fault.rule].topics;
+    if (fault.topic) topics.erase(topics.begin() + static_cast<ptrdiff_t>(*fault.topic));
+    if (topics.empty()) rules.erase(rules.begin() + static_cast<ptrdiff_t>(fault.rule));
+  }
 }
 
 void write_realm(const MosquittoRealm& realm, bool alone, TomlOutput& to) {
@@ -154,11 +176,13 @@ void write_realm(const MosquittoRealm& realm, bool alone, TomlOutput& to) {
                realm, to);
     to.note("without this rule, these prefixes would subscribe to the topics behind them");
   }
-  for (const security::Rule& rule : realm.rules.rules) write_rule(rule, realm, to);
+  std::vector<security::Rule> rules = realm.rules.rules;
   // Without a rule, a bridge may publish its state.
   if (restricted)
-    write_rule({.permission = security::Permission::deny, .action = security::Action::publish, .topics = {{"$SYS/#"}}},
-               realm, to);
+    rules.push_back(
+        {.permission = security::Permission::deny, .action = security::Action::publish, .topics = {{"$SYS/#"}}});
+  remove_overruled(rules, dynamic ? security::Reads::both : security::Reads::delivery, to);
+  for (const security::Rule& rule : rules) write_rule(rule, realm, to);
   write_users(realm, to);
 }
 

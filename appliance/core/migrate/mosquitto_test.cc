@@ -72,7 +72,7 @@ keyfile /etc/node.key
 require_certificate true
 use_identity_as_username true
 )");
-  EXPECT_THAT(t, HasSubstr("bind = \"10.0.0.1:1883\"\nallow_anonymous = false\nconnections_max = 100\n"));
+  EXPECT_THAT(t, HasSubstr("bind = \"10.0.0.1:1883\"\nallow_anonymous = false\ntls = false\nconnections_max = 100\n"));
   EXPECT_THAT(t, HasSubstr("bind = \":9001\"\nprotocol = \"ws\"\npath = \"/mqtt\"\n"));
   EXPECT_THAT(t, HasSubstr("mountpoint = \"web/\"\n"));
   EXPECT_THAT(t, HasSubstr("bind = \"[::1]:1884\"\n"));

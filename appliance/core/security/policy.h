@@ -54,6 +54,7 @@ struct PolicyOptions {
   DenyAction deny_action = DenyAction::ignore;
   Reads reads = Reads::subscription;
   bool rules_see_mountpoint = false;
+  bool no_match_unchosen = false;  // only its default permits what no rule matches (lint.h)
   bool operator==(const PolicyOptions&) const = default;
 };
 

@@ -5,6 +5,8 @@
 
 #include "base/base64.h"
 #include "core/security/psk.h"
+#include "core/settings/address.h"
+#include "core/settings/at.h"
 #include "core/settings/auth_methods.h"
 #include "core/settings/key.h"
 #include "core/settings/rows.h"
@@ -72,12 +74,11 @@ const Table<PskIdentity>& psk_identity_table() {
                              auto key = security::parse_psk_key(v.text);
                              if (!key) return f.error(v.place, f.name() + ": " + key.error().detail);
                              row.key = std::move(*key);
-                             if (row.key.size() < security::kPskBytesAdvised)
-                               f.out.warning(v.place, f.name() + " has " + std::to_string(row.key.size()) + " bytes",
-                                             "less than 16 can be guessed by who has recorded a handshake");
                            },
                            shown(&PskIdentity::key), "\"4f1c0e6b4a0f1d7a9c7e0d5b3a2f8e61\"", true}
               .secret(),
+          flag("allow_short_key", &PskIdentity::allow_short_key,
+               "Accept a key of less than 16 bytes, which can be guessed from a recorded handshake."),
           realm_key(&PskIdentity::realm),
       });
   return table;
@@ -115,8 +116,10 @@ const Table<Jwt>& jwt_table() {
           duration<Jwt, Duration>(
               "jwks_refresh", &Jwt::jwks_refresh, 1s, std::chrono::hours(24),
               "Interval at which jwks_url is read. Clients whose key has left the set are disconnected."),
-          text("audience", &Jwt::audience, "Accept only tokens that have this value in the claim `aud`.")
+          text("audience", &Jwt::audience,
+               "Accept only tokens that have this value in the claim `aud`. Required, unless `no_audience` is set.")
               .like("\"mqtt\""),
+          flag("no_audience", &Jwt::no_audience, "The tokens have no claim `aud`. A token with one is refused."),
           text("issuer", &Jwt::issuer, "Accept only tokens whose claim `iss` is this value.")
               .like("\"https://login.example/\""),
           text("username_claim", &Jwt::username_claim,
@@ -158,6 +161,7 @@ std::vector<Key<Row>> server_keys(std::string example, std::string_view full) {
                  if (f.expect(v, Value::Kind::string, "a string")) row.ca = v.text;
                },
                [](const Row& row) { return in_quotes(row.ca); }, "", false},
+      flag<Row, bool>("insecure_plain", &HttpServer::insecure_plain, "Allow http:// for a server on another machine."),
       Key<Row>{"request_timeout", "duration", "100ms .. 60s", "Timeout for the complete response.",
                [](Row& row, const Value& v, const Field& f) {
                  if (auto d = read_duration(v, f, 100ms, 60s)) row.request_timeout = *d;
@@ -253,9 +257,9 @@ template <class Row>
 std::vector<Key<Row>> authz_keys() {
   using security::Reads;
   return {
-      choice<Row, Permission, Permission>("no_match", &Authz::no_match,
-                                          {{"allow", Permission::allow}, {"deny", Permission::deny}},
-                                          "Result for requests that match no rule."),
+      choice<Row, Permission, Permission>(
+          "no_match", &Authz::no_match, {{"allow", Permission::allow}, {"deny", Permission::deny}},
+          "Result for requests that match no rule. It must be written if an allow rule would change no decision."),
       choice<Row, security::DenyAction, security::DenyAction>(
           "on_deny", &Authz::on_deny,
           {{"ignore", security::DenyAction::ignore}, {"disconnect", security::DenyAction::disconnect}},
@@ -390,7 +394,9 @@ const Table<Rule>& rule_table() {
                "Apply the rule only to clients whose id or user name has one of these characters.")
               .like("\"+#\""),
           topics_key(),
-          flag("literal", &Rule::literal, "Take the topics as they are written, without \"eq\" and placeholders."),
+          flag("literal", &Rule::literal,
+               "Take the topics as they are written, without \"eq\" and placeholders. Topics and names may then have a "
+               "*, spaces at their ends, and invisible characters."),
           realm_key(&Rule::realm),
       });
   return table;
@@ -472,19 +478,44 @@ void check_realms(const Value& broker, Access& access, Diagnostics& out) {
               "the server is not asked about each delivery");
 }
 
+bool is_plain_and_remote(const HttpServer& server) {
+  const auto address = parse_host_port(server.address, false);
+  return !server.tls && address && !address->is_loopback();
+}
+
+void check_server(const Value& broker, const std::string& table, const HttpServer& server, Diagnostics& out) {
+  if (!is_plain_and_remote(server) || server.insecure_plain) return;
+  out.unsafe(At{&broker}.inner(table).place("url"),
+             "`broker." + table + ".url` does not use TLS, so a host on the way can read requests and admit clients",
+             "write https://, or `insecure_plain = true` here to allow it");
+}
+
+void check_psk_lengths(const Value& broker, const std::vector<PskIdentity>& rows, Diagnostics& out) {
+  for (size_t i = 0; i < rows.size(); ++i)
+    if (!rows[i].key.empty() && rows[i].key.size() < security::kPskBytesAdvised && !rows[i].allow_short_key)
+      out.unsafe(At{&broker}.row("psk_identity", i).place("key"),
+                 "the key of " + in_quotes(rows[i].identity) +
+                     " has less than 16 bytes, and can be guessed from a recorded handshake",
+                 "make one with `openssl rand -hex 16`, or write `allow_short_key = true` here to allow it");
+}
+
 void check_jwt(const Value& table, Jwt& jwt, Diagnostics& out) {
   auto place = [&](std::string_view key) {
     const Entry* e = table.find(key);
     return e ? e->value.place : table.place;
   };
-  if (jwt.audience.empty() || jwt.issuer.empty())
-    out.note(table.place, std::string("[broker.jwt] has no `") + (jwt.audience.empty() ? "audience" : "issuer") + "`",
-             "tokens that the same key has signed for other applications are accepted; set `audience` and `issuer`");
+  if (jwt.audience.empty() && !jwt.no_audience)
+    out.unsafe(place("audience"),
+               "[broker.jwt] has no `audience`, so it accepts tokens that are meant for other services",
+               "write the claim `aud` of your tokens as `audience`, or `no_audience = true` if they have none");
+  if (!jwt.audience.empty() && jwt.no_audience)
+    out.error(place("no_audience"), "`audience` and `no_audience` contradict each other");
   if (const auto url = parse_server_url(jwt.jwks_url, {"http", "https"})) {
     jwt.key_set = {
         .url = jwt.jwks_url, .tls = url->tls(), .address = url->address, .path = url->path, .ca = jwt.jwks_ca};
-    if (!url->tls())
-      out.warning(place("jwks_url"), "`jwks_url` does not use TLS", "a host on the way could add its own key");
+    if (is_plain_and_remote(*jwt.key_set))
+      out.unsafe(place("jwks_url"), "`jwks_url` does not use TLS, so a host on the way can add its own key",
+                 "write https://, or copy the keys into a `jwks_file`");
   } else if (!jwt.jwks_url.empty()) {
     out.error(place("jwks_url"), "`broker.jwt.jwks_url`: " + url.error());
   }
@@ -517,6 +548,16 @@ std::vector<TableInfo> access_tables() {
   return {authn_table().info(), psk_table().info(),        psk_identity_table().info(), jwt_table().info(),
           http_table().info(),  http_authz_table().info(), user_table().info(),         authz_table().info(),
           realm_table().info(), rule_table().info(),       flapping_table().info(),     overload_table().info()};
+}
+
+security::PolicyOptions policy_options(const Access& access, const Authz& authz) {
+  // An allow rule saves the request to an authorization server, so it always decides something.
+  return {authz.default_rules,
+          authz.no_match,
+          authz.on_deny,
+          authz.reads,
+          authz.rules_see_mountpoint,
+          !authz.no_match_written && !access.http_authz};
 }
 
 void write_access(const Access& from, std::string& out) {
@@ -558,7 +599,13 @@ void read_access(const Value& broker, Access& into, Diagnostics& out) {
   read_rows(broker, "user", user_table(), into.users, out);
   read_rows(broker, "acl", rule_table(), into.rules, out);
   read_rows(broker, "realm", realm_table(), into.realms, out);
+  into.authz.no_match_written = At{&broker}.inner("authz").has("no_match");
+  for (size_t i = 0; i < into.realms.size(); ++i)
+    into.realms[i].no_match_written = At{&broker}.row("realm", i).has("no_match");
   check_realms(broker, into, out);
+  if (into.http) check_server(broker, "http", *into.http, out);
+  if (into.http_authz) check_server(broker, "http_authz", *into.http_authz, out);
+  check_psk_lengths(broker, into.psk_identities, out);
   report_duplicates(broker, "user", "the user ", into.users, &AccessUser::username, out);
   report_duplicates(broker, "psk_identity", "the identity ", into.psk_identities, &PskIdentity::identity, out);
 }

@@ -43,6 +43,7 @@ struct Authz {
   bool default_rules = true;
   security::Reads reads = security::Reads::subscription;
   bool rules_see_mountpoint = false;
+  bool no_match_written = false;
 };
 /// Users and rules of their own, for the listeners that name the realm.
 struct Realm : Authz {
@@ -58,6 +59,7 @@ struct PskIdentity {
   std::string identity;
   std::string key;  // its bytes
   std::string realm{};
+  bool allow_short_key = false;
 };
 /// Debian's file of the certificate authorities that browsers trust.
 inline constexpr std::string_view kSystemAuthorities = "/etc/ssl/certs/ca-certificates.crt";
@@ -70,6 +72,7 @@ struct HttpServer {
   Duration request_timeout = 5s;
   uint32_t requests_max = 256;
   std::string ca{kSystemAuthorities};
+  bool insecure_plain = false;
 };
 /// Keys that can verify tokens. Each key that is not empty is used.
 struct Jwt {
@@ -81,6 +84,7 @@ struct Jwt {
   std::string username_claim = "username";
   std::string acl_claim_name = "acl";
   std::string audience, issuer;  // empty: any
+  bool no_audience = false;      // tokens with an audience are refused
   std::string jwks_url;
   std::string jwks_ca{kSystemAuthorities};
   Duration jwks_refresh = std::chrono::minutes(5);
@@ -117,6 +121,9 @@ struct Access {
   std::vector<AccessUser> users;
   std::vector<security::Rule> rules;
 };
+
+/// `authz` is that of `access`, or one of its realms.
+security::PolicyOptions policy_options(const Access& access, const Authz& authz);
 
 /// The tables inside [broker], for the schema.
 std::vector<TableInfo> access_tables();

@@ -236,7 +236,7 @@ class Check {  // Large class: one function per table
       // The address names a listener without `name`. endpoint() has reported a repeated address, except for port 0.
       if (!at.has("name") && address && address->port == 0) unique(names, l.name, at.place("bind"), "listener");
       // Behind a load balancer on this machine, remote clients have a loopback address.
-      if (!l.allow_anonymous) l.allow_anonymous = address && address->is_loopback() && !l.proxy_protocol;
+      if (!l.allow_anonymous) l.allow_anonymous = address && address->is_loopback() && !l.proxy_protocol.on;
       websocket(l, at);
       // A request for a certificate makes a browser ask its user for one, or give up the WebSocket.
       if (l.protocol == ListenerProtocol::ws && l.tls && !at.has("client_certificate") &&
@@ -296,6 +296,12 @@ class Check {  // Large class: one function per table
         out_.error(at.item("endpoints", i), "`cluster.store.endpoints`: " + url.error());
       else if (url->tls() != c.store.endpoints.front().starts_with("https"))
         out_.error(at.item("endpoints", i), "`cluster.store.endpoints` has both http and https");
+      else if (const auto address = parse_host_port(url->address, false);
+               !url->tls() && !c.store.insecure_plain && address && !address->is_loopback())
+        out_.unsafe(
+            at.item("endpoints", i),
+            "`cluster.store.endpoints` does not use TLS, so a host on the way can read and change users and rules",
+            "write https://, or `insecure_plain = true` here to allow it");
   }
   void cluster_nodes(const std::vector<std::string>& nodes, const At& at, const std::string& key) {
     std::map<std::string, Place> names, addresses;
@@ -358,7 +364,8 @@ class Check {  // Large class: one function per table
     if (!ws && l.path != Listener{}.path)
       out_.error(at.place("path"), "`path` is for listeners with `protocol = \"ws\"`");
     if (!ws && at.has("origins"))
-      out_.warning(at.place("origins"), "`origins` is for listeners with `protocol = \"ws\"`");
+      out_.unsafe(at.place("origins"), "`origins` is for listeners with `protocol = \"ws\"`",
+                  "write that, or remove the key");
     if (at.has("origins") && l.origins.empty() && at.value("origins")->is(Value::Kind::array))
       out_.error(at.place("origins"), "`origins` is empty", "without the key pages of anywhere may connect");
     for (size_t i = 0; i < l.origins.size(); ++i) origin(l.origins[i], at.item("origins", i));

@@ -147,6 +147,7 @@ const Table<ClusterStore>& cluster_store_table() {
                 "tables.")
               .like("[\"https://etcd.example.org:2379\"]")
               .needs_restart(&Store::endpoints),
+          flag("insecure_plain", &Store::insecure_plain, "Allow http:// for `endpoints` on other machines."),
           text("ca", &Store::ca, "Authorities for the certificates of `endpoints`. Default: those of the system.")
               .like("\"/etc/posthouse/etcd-ca.crt\"")
               .needs_restart(&Store::ca),

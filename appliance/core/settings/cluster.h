@@ -32,6 +32,7 @@ struct ClusterStore {
   Duration heartbeat_interval = 100ms;
   Duration election_timeout = 1s;
   Bytes quota = 1_GiB;
+  bool insecure_plain = false;
 };
 
 struct Cluster {

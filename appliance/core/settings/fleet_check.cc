@@ -30,8 +30,8 @@ void check_watches(const At& at, const fleet::Options& options, Diagnostics& out
     }
     for (size_t earlier = 0; earlier < i; ++earlier) {
       if (!mask_matches(options.watches[earlier].name, mask)) continue;
-      out.warning(place, key + " has no effect, because " + in_quotes(options.watches[earlier].name) + " matches first",
-                  "move this table before the other one");
+      out.unsafe(place, key + " has no effect, because " + in_quotes(options.watches[earlier].name) + " matches first",
+                 "move this table before the other one");
       break;
     }
   }

@@ -1,5 +1,5 @@
 // Checks of configurations that the node could run, but that harm their operator: system files that would be deleted,
-// MQTT without encryption on a network, a node without any component.
+// MQTT without encryption on a network, addresses that anybody can claim, a node without any component.
 #pragma once
 
 #include "core/settings/diagnostic.h"

@@ -45,17 +45,26 @@ TEST(Hazards, a_node_needs_a_component) {
 
 TEST(Hazards, a_listener_on_a_network_uses_tls) {
   const auto listener = [](const std::string& keys) { return "[[listener]]\nbind = \"0.0.0.0:1883\"\n" + keys; };
-  EXPECT_THAT(check(listener("")), StartsWith("f:2:8: warning: listener \"0.0.0.0:1883\" accepts connections from"));
+  EXPECT_THAT(check(listener("")), StartsWith("f:2:8: error: listener \"0.0.0.0:1883\" takes passwords and messages"));
   EXPECT_THAT(check(listener(kTls)), StartsWith("f:2:8: error: listener \"0.0.0.0:1883\" does not use TLS, although"));
   EXPECT_THAT(check(listener("tls = false\n" + kTls)), StartsWith("f:2:8: warning: "));
-  EXPECT_THAT(check(listener("tls = true\n" + kTls)),
-              StartsWith("f:3:7: note: listener \"0.0.0.0:1883\" accepts old cipher"));
+  EXPECT_EQ(check(listener("tls = true\n" + kTls)), "");
   const std::string rest = "tls_profile = \"strict\"\n" + kTls;
   EXPECT_EQ(check(listener("tls = true\n" + rest)), "");
   EXPECT_THAT(check(listener("tls = true\nallow_anonymous = true\n" + rest)),
               StartsWith("f:4:19: warning: listener \"0.0.0.0:1883\" accepts clients without credentials"));
   EXPECT_EQ(check(listener("tls = true\nallow_anonymous = true\nclient_certificate = \"required\"\n" + rest)), "");
   EXPECT_EQ(check("[[listener]]\nbind = \"127.0.0.1:1883\"\nallow_anonymous = true\n" + kTls), "");
+}
+
+TEST(Hazards, no_number_of_errors_of_safety_takes_the_settings_away) {
+  std::string text = "[[listener]]\nbind = \"127.0.0.1:1883\"\n[broker.jwt]\nsecret = \"k\"\n";
+  for (size_t i = 0; i < 2 * Diagnostics::kMax; ++i)
+    text += "[[broker.acl]]\npermission = \"allow\"\ntopics = [\"a\"]\n";
+  const Outcome outcome = parse(text, "host");
+  EXPECT_TRUE(outcome.settings);
+  EXPECT_EQ(outcome.errors(), Diagnostics::kMax);
+  for (const Diagnostic& each : outcome.diagnostics) EXPECT_TRUE(each.unsafe) << each.message;
 }
 
 TEST(Hazards, a_far_acknowledgement_of_a_publish_is_warned_of) {

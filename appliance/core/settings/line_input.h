@@ -50,6 +50,7 @@ struct LineInput {
   Duration idempotency_ttl = std::chrono::hours(24);
   uint32_t idempotency_keys_max = 1'000'000;
   std::vector<InputToken> tokens;
+  std::vector<std::string> proxies{};  // networks that may send a PROXY header; empty: all
   bool operator==(const LineInput&) const = default;
 };
 

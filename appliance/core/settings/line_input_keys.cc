@@ -36,8 +36,11 @@ const Table<LineInput>& input_table() {
           flag("insecure_plain", &Row::insecure_plain, "Allow listening without TLS on addresses other than loopback."),
           flag("proxy_protocol", &Row::proxy_protocol,
                "Every TCP connection begins with a PROXY header (version 1 or 2) from a load balancer, which contains "
-               "the sender's address. Only load balancers may reach this input, because any sender that can connect "
-               "can claim any address."),
+               "the sender's address."),
+          texts("proxies", &Row::proxies,
+                "Addresses or networks of the load balancers. Other connections are closed, because they could claim "
+                "any address. Required with proxy_protocol, except on a loopback address.")
+              .like("[\"10.0.0.2\", \"10.0.1.0/24\"]"),
           text("cert", &Row::cert, "File with this input's certificate (PEM), in place of tls.cert.")
               .like("\"/etc/posthouse/tls/public.crt\""),
           text("key", &Row::key, "File with the private key of `cert` (PEM).")
@@ -178,9 +181,9 @@ void check_input_access(const LineInput& input, const At& at, const ValueChecks&
     if (&*same != &token && !token.secret.empty())
       out.error(row.place("secret"), "the token " + in_quotes(same->name) + " has the same secret");
     if (token.secret.text.starts_with('/'))
-      out.warning(row.place("secret"), "this text itself is the secret", "for a file, write { file = \"path\" }");
-    else if (!token.secret.text.empty() && token.secret.text.size() < kSecretBytesAdvised)
-      out.warning(row.place("secret"), "a short secret can be guessed", "make one with `openssl rand -hex 32`");
+      out.unsafe(row.place("secret"),
+                 "the secret of token " + in_quotes(token.name) + " looks like a path, but is the secret itself",
+                 "for a file, write { file = \"path\" }");
     refuse_empty_list(row, "categories", out);
     for (size_t m = 0; m < token.categories.size(); ++m)
       checks.mask(token.categories[m], row.item("categories", m), "input.token.categories");
@@ -188,6 +191,12 @@ void check_input_access(const LineInput& input, const At& at, const ValueChecks&
 }
 
 void check_input_exposure(const LineInput& input, const At& at, Diagnostics& out) {
+  for (size_t i = 0; i < input.tokens.size(); ++i)
+    if (const InputToken& token = input.tokens[i];
+        !token.secret.text.empty() && token.secret.text.size() < kSecretBytesAdvised)
+      out.unsafe(at.row("token", i).place("secret"),
+                 "the secret of token " + in_quotes(token.name) + " has less than 16 bytes, and can be guessed",
+                 "make one with `openssl rand -hex 32`");
   if (!input.tls && !input.insecure_plain)
     out.error(at.place("bind"), "input: " + in_quotes(input.bind) + " would be used without TLS",
               "set `tls = true`, or `insecure_plain = true` here to allow it");

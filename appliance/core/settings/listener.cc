@@ -5,6 +5,20 @@
 #include "core/settings/auth_methods.h"
 
 namespace ph::settings {
+namespace {
+
+Key<Listener> proxy_key(const Key<ProxyProtocol>& key) {
+  return {key.name,
+          key.type,
+          key.range,
+          key.doc,
+          [read = key.read](Listener& row, const Value& v, const Field& f) { read(row.proxy_protocol, v, f); },
+          [show = key.show](const Listener& row) { return show(row.proxy_protocol); },
+          "",
+          false};
+}
+
+}  // namespace
 
 const Table<Listener>& listener_table() {
   static const Table<Listener> table(
@@ -23,7 +37,9 @@ const Table<Listener>& listener_table() {
                 "\"https://*.example:8443\". Clients that send no Origin header are accepted. Default: any "
                 "origin.")
               .like("[\"https://dashboard.example\"]"),
-          flag("tls", &Listener::tls, "Use TLS with the certificate of [tls], or that of `cert`."),
+          flag("tls", &Listener::tls,
+               "Use TLS with the certificate of [tls], or that of `cert`. It must be written, except on a loopback "
+               "address."),
           choice<Listener, TlsProfile, TlsProfile>(
               "tls_profile", &Listener::tls_profile,
               {{"compatible", TlsProfile::compatible}, {"strict", TlsProfile::strict}},
@@ -56,10 +72,15 @@ const Table<Listener>& listener_table() {
                "Use TLS with the pre-shared keys of [broker.psk] and [[broker.psk_identity]]. The "
                "identity becomes the user name. With `tls = true` clients may use the certificate "
                "instead; otherwise no certificate is needed."),
-          flag("proxy_protocol", &Listener::proxy_protocol,
-               "Every connection begins with a PROXY header (version 1 or 2) from a load balancer, which "
-               "contains the client's address. Only load balancers may reach this listener, because any "
-               "client that can connect can claim any address."),
+          proxy_key(flag("proxy_protocol", &ProxyProtocol::on,
+                         "Every connection begins with a PROXY header (version 1 or 2) from a load balancer, which "
+                         "contains the client's address.")),
+          proxy_key(
+              texts(
+                  "proxies", &ProxyProtocol::proxies,
+                  "Addresses or networks of the load balancers. Other connections are closed, because they could claim "
+                  "any address. Required with proxy_protocol, except on a loopback address."))
+              .like("[\"10.0.0.2\", \"10.0.1.0/24\"]"),
           flag("allow_anonymous", &Listener::allow_anonymous,
                "Accept clients without a user name. Default: only on loopback addresses without "
                "proxy_protocol.")

@@ -15,6 +15,10 @@ enum class ListenerProtocol : uint8_t { mqtt, ws };
 enum class ClientCertificate : uint8_t { none, optional, required };
 enum class TlsProfile : uint8_t { compatible, strict };
 enum class TlsVersion : uint8_t { v12, v13 };
+struct ProxyProtocol {
+  bool on = false;
+  std::vector<std::string> proxies{};  // networks that may send the header; empty: all
+};
 struct Listener {
   std::string name;
   std::string bind;
@@ -23,7 +27,7 @@ struct Listener {
   std::vector<std::string> origins;  // web origins that may connect; empty: all
   bool tls = false;
   ClientCertificate client_certificate = ClientCertificate::optional;
-  bool proxy_protocol = false;
+  ProxyProtocol proxy_protocol;
   std::optional<bool> allow_anonymous;  // always set after parse(); default: only on loopback without proxy_protocol
   uint32_t connections_max = 15'000;
   std::optional<std::vector<AuthMethod>> authn;

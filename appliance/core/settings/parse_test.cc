@@ -526,7 +526,7 @@ TEST(Parse, a_listener_may_be_a_websocket_behind_a_balancer) {
   EXPECT_EQ(s.listeners[0].allow_anonymous, true);
   EXPECT_EQ(s.listeners[1].path, "/x/y");
   EXPECT_EQ(s.listeners[1].client_certificate, ClientCertificate::required);
-  EXPECT_TRUE(s.listeners[1].proxy_protocol);
+  EXPECT_TRUE(s.listeners[1].proxy_protocol.on);
   EXPECT_EQ(s.listeners[1].allow_anonymous, false) << "its clients come from anywhere";
   EXPECT_THAT(complaints("[[listener]]\nbind = \":1\"\npath = \"/x\"\n"),
               ElementsAre(HasSubstr("`path` is for listeners with")));
@@ -595,6 +595,7 @@ TEST(Reference, is_valid_as_it_is_and_with_every_setting_switched_on) {
   }
   for (const char* table : {"\n[[input]]\n", "\n[[listener]]\n"})  // for their certificates
     all.replace(all.find("\ntls = false", all.find(table)), 12, "\ntls = true");
+  for (size_t key = all.find("\nproxies = "); key != all.npos; key = all.find("\nproxies = ")) all.insert(key + 1, "#");
   // The input has the default protocol.
   for (const char* key : {"\ntransport = ", "\ncategory = "})
     all.insert(all.find(key, all.find("\n[[input]]\n")) + 1, "#");

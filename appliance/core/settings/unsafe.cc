@@ -24,6 +24,7 @@ std::string node_part(std::string_view text) {
   std::string out;
   for (const auto line : std::views::split(rest, '\n'))
     if (!line.empty()) out.append(line.begin(), line.end()).push_back('\n');
+  if (const auto system = parse_system(text); system && system->encrypt != DiskEncryption::none) out += "encrypt\n";
   return out;
 }
 

@@ -21,8 +21,9 @@ std::vector<Diagnostic> unsafe_errors(const Outcome& outcome);
 /// Turns the errors of safety into warnings, for a change that leaves the file unchanged.
 void tolerate_unsafe(Outcome& outcome);
 
-/// Returns the part of the text that decides whether a file is unchanged: all but [system] and empty lines. If a
-/// gateway has lost its network, the operator at its console must be able to correct the address before anything else.
+/// Returns the part of the text that decides whether a file is unchanged: all but empty lines and [system], of which
+/// only `encrypt` counts. If a gateway has lost its network, the operator at its console must be able to correct the
+/// address before anything else.
 std::string node_part(std::string_view text);
 
 }  // namespace ph::settings

@@ -64,11 +64,14 @@ Result<std::vector<std::string>> fleet_issuers(const std::string& directory) {
 Result<std::string> datacenter_configuration(const DatacenterRequest& request, const settings::HostPort& address) {
   PH_ASSIGN(const std::vector<std::string> issuers, fleet_issuers(request.directory));
   std::string grants;
+  std::vector<std::string> granted;
   for (const std::string& issuer : io::from_base64(issuers)) {
     PH_ASSIGN(const std::string names, io::issuer_names(issuer));
     if (mask_matches(names, request.name))
       return fail(kBadSetup, request.name + " matches " + names + ", so a gateway could enrol under this name");
-    if (const std::string grant = fleet::gateway_grant(names, false); !grants.contains(grant)) grants += grant + "\n";
+    if (std::ranges::any_of(granted, [&](const std::string& wide) { return mask_matches(wide, names); })) continue;
+    granted.push_back(names);
+    grants += fleet::gateway_grant(names, false) + "\n";
   }
   const std::string link = address.is_loopback() ? request.address : "*:" + std::to_string(address.port);
   std::string text = fmt::format(

@@ -453,7 +453,7 @@ Result<> ConfigChange::use(const std::string& before, const std::string& after) 
   const auto node = find_node({before, after});
   if (!fresh || !node || node->needs_restart(*fresh)) return service_.restart();
   // A revert can return to the unsafe file from before the upgrade, which only a start accepts.
-  if (settings::node_part(after) != settings::node_part(before) && settings::parse(after, io::host_name()).errors() > 0)
+  if (settings::node_part(after) != settings::node_part(before) && io::parse_config(after).errors() > 0)
     return service_.restart();
   return reload(node->socket, fresh->api.socket);
 }

@@ -116,7 +116,8 @@ class FileRevisions : public ConfigChangeTest {
   }
   HelperAnswer apply(FileSet files, std::optional<Duration> confirm = {}, int power_cut = -1) const {
     const std::string with_files =
-        text("info") + "[broker.psk]\nfile = '" + root_ + "/psk'\n[broker.jwt]\nsecret_file = '" + root_ +
+        text("info") + "[broker.psk]\nfile = '" + root_ + "/psk'\n[broker.jwt]\naudience = 'mqtt'\nsecret_file = '" +
+        root_ +
         "/jwt'\n[[upstream]]\nname = 'hq'\nprotocol = 'mqtt'\naddresses = ['mqtt://127.0.0.1:1']\nusername = 'gw'\n"
         "password = { file = '" +
         root_ + "/hq/password' }\n";
@@ -159,7 +160,7 @@ TEST_F(FileRevisions, leave_a_file_that_another_program_has_replaced) {
 
 TEST_F(ConfigChangeTest, an_older_release_selects_no_removed_credential) {
   write(text("info") + "[[broker.psk_identity]]\nidentity = 'gone'\nkey = '01'\n");
-  const std::string newer = text("warn") + "[fleet]\ngateways_max = 50\n";
+  const std::string newer = text("warn") + "[cluster.store]\ninsecure_plain = true\n";
   ASSERT_EQ(run([&](ConfigChange& c) { return c.apply(newer, {}); }).exit, 0);
   ServiceWithPowerCut service(-1);
   ASSERT_EQ(ConfigChange(file(), "0.4.0", service).boot().exit, 0);

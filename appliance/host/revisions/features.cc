@@ -9,9 +9,24 @@
 namespace ph::host {
 namespace {
 
-// tools/lint/formats.py reads the rows, so each member is a literal. A row has this form:
-//   .name = "filters", .since = "0.5.0", .key = "route.filter", .restricts_access = true
+// tools/lint/formats.py reads the rows, so each member is a literal.
 constexpr Feature kFeatures[] = {
+    {.name = "list of proxies", .since = "0.5.0", .key = "listener.proxies", .restricts_access = true},
+    {.name = "list of proxies", .since = "0.5.0", .key = "input.proxies", .restricts_access = true},
+    {.name = "tokens without an audience", .since = "0.5.0", .key = "broker.jwt.no_audience", .restricts_access = true},
+    {.name = "short pre-shared keys",
+     .since = "0.5.0",
+     .key = "broker.psk_identity.allow_short_key",
+     .restricts_access = false},
+    {.name = "consent to plain HTTP", .since = "0.5.0", .key = "broker.http.insecure_plain", .restricts_access = false},
+    {.name = "consent to plain HTTP",
+     .since = "0.5.0",
+     .key = "broker.http_authz.insecure_plain",
+     .restricts_access = false},
+    {.name = "consent to plain HTTP",
+     .since = "0.5.0",
+     .key = "cluster.store.insecure_plain",
+     .restricts_access = false},
     {.name = "scope of keep and drop", .since = "0.5.0", .key = "route.drop_scope", .restricts_access = true},
 };
 

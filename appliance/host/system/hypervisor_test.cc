@@ -24,7 +24,7 @@ using testing::Not;
 /// A machine below a directory, and a directory that stands for the volume of its hypervisor.
 class Hypervisor : public testing::Test {
  protected:
-  static constexpr std::string_view kListener = "[[listener]]\nbind = \"[::]:1883\"\n";
+  static constexpr std::string_view kListener = "[[listener]]\nbind = \"[::]:1883\"\ntls = false\n";
 
   Hypervisor() {
     for (const char* folder : {"etc/posthouse", "var/lib/posthouse-system", "usr/lib/posthouse/settings"})

@@ -18,7 +18,7 @@ using testing::HasSubstr;
 using testing::IsEmpty;
 using testing::Not;
 
-const std::string kNode = "[[listener]]\nbind = \"[::]:1883\"\n";
+const std::string kNode = "[[listener]]\nbind = \"[::]:1883\"\ntls = false\n";
 const std::string kFixed = "[[system.interface]]\nname = \"enp1s0\"\naddresses = [\"192.0.2.10/24\"]\n";
 
 std::string text_of(const MachinePlan& plan, std::string_view end) {
@@ -29,7 +29,7 @@ std::string text_of(const MachinePlan& plan, std::string_view end) {
 
 TEST(Machine, keeps_its_own_addresses_and_only_ssh_if_another_table_is_wrong) {
   const MachinePlan plan = plan_machine(kNode + "listen = 1\n" + kFixed, {});
-  EXPECT_THAT(plan.fault, HasSubstr("posthouse.toml:3:1: error: unknown key `listen`"));
+  EXPECT_THAT(plan.fault, HasSubstr("posthouse.toml:4:1: error: unknown key `listen`"));
   EXPECT_THAT(text_of(plan, "10-posthouse-enp1s0.network"), HasSubstr("Address=192.0.2.10/24"));
   EXPECT_THAT(plan.firewall, HasSubstr("tcp dport 22 accept"));
   EXPECT_THAT(plan.firewall, Not(HasSubstr("1883")));

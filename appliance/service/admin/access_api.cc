@@ -4,6 +4,7 @@
 #include <boost/json.hpp>
 
 #include "codec/json/read.h"
+#include "core/security/lint.h"
 #include "core/security/user_file.h"
 #include "service/admin/change_response.h"
 #include "service/admin/columns.h"
@@ -246,7 +247,9 @@ void AccessApi::add_ban_routes(http::Router& router) {
   using http::ExchangePtr;
   const std::string bans(kBannedPath);
   const Properties row = fields_of(kBanColumns);
-  const Properties body = listing(row, {"as", "who", "by", "reason", "at", "until"});
+  Properties body = listing(row, {"as", "who", "by", "reason", "at", "until"});
+  body.push_back(
+      {"literal", "optional boolean", "`who` really has a *, a space at its end, or an invisible character."});
   router.get(bans, [this](const ExchangePtr& e) { list_bans(e); },
              {.summary = "Lists bans.",
               .query = rows_query({{"clientid", "string", "Only the ban of this client id."},
@@ -371,6 +374,10 @@ void AccessApi::add_ban(const http::ExchangePtr& exchange) {
   auto ban = read_ban(*object, now_());
   if (!ban) return refuse_request(exchange, ban.error());
   if (const std::string wrong = check_ban(*ban); !wrong.empty()) return refuse_request(exchange, "who: " + wrong);
+  const json::value* const literal = object->if_contains("literal");
+  if (const std::string wrong = security::lint_ban(*ban, store_.policy());
+      !wrong.empty() && !(literal && *literal == true))
+    return refuse_request(exchange, "who: " + wrong);
   store_.add_ban(*ban, [this, exchange, asked = *ban](Result<> outcome) {
     const auto stored = store_.bans().find({asked.by, asked.who});
     const Ban& valid = stored == store_.bans().end() ? asked : stored->second;
@@ -400,9 +407,10 @@ std::string rule_json(const Rule& rule) {
   return row_text(kRuleColumns, {rule});
 }
 
-std::string ban_json(const Ban& ban) {
+std::string ban_json(const Ban& ban, bool literal) {
   json::object out = row_json(kBanColumns, ban);
   out.erase("at");
+  if (literal) out["literal"] = true;
   return json_text(out);
 }
 

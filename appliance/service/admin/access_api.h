@@ -70,7 +70,7 @@ std::string user_json(std::string_view name, const security::User& user);
 /// The body of an import.
 std::string users_json(const std::vector<std::pair<std::string, security::User>>& users);
 std::string rule_json(const security::Rule& rule);
-std::string ban_json(const security::Ban& ban);
+std::string ban_json(const security::Ban& ban, bool literal = false);
 /// Lists as tables. Take the document, as to_text() of status.h does. Errors: admin.malformed.
 Result<std::string> users_text(std::string_view json);
 Result<std::string> rules_text(std::string_view json);

@@ -140,7 +140,7 @@ constexpr AlarmKind kAlarmKinds[] = {
      "FILE`. On an appliance, pass the file as standard input."},
     {"configuration_unsafe", Severity::critical,
      "The configuration from before the upgrade has an error of safety. The node runs with it as long as it is "
-     "unchanged.",
+     "unchanged. Or a rule of `posthouse acl add` has no effect.",
      "Make the change that the alarm names, and run `posthouse config apply FILE`. In a fleet, correct the template "
      "and "
      "sign it again."},

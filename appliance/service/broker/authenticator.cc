@@ -373,6 +373,7 @@ void Authenticator::finish_jwt(const AttemptPtr& attempt, security::Jwt token, u
     fault = "no key of broker.jwt has signed it";
   else if (!tokens_->accepts(token.audiences, token.issuer))
     fault = tokens_->accepts(token.audiences, tokens_->issuer) ? "iss is not broker.jwt.issuer"
+            : tokens_->no_audience                             ? "it has aud, and broker.jwt.no_audience is set"
                                                                : "aud lacks broker.jwt.audience";
   else if (token.expires && at(*token.expires) <= now)
     fault = "it has expired";

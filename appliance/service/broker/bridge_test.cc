@@ -117,7 +117,7 @@ TEST_F(Bridge, clients_of_this_machine_may_subscribe_to_everything) {
               ElementsAre("suback id=1 success success success"));
   for (const bool proxy : {false, true}) {
     options.listeners[0].endpoint.host = proxy ? "127.0.0.1" : "0.0.0.0";
-    options.listeners[0].proxy_protocol = proxy;
+    options.listeners[0].proxy_protocol.on = proxy;
     open();
     EXPECT_THAT(say(connect("v=4 id=a"), "subscribe id=1 filter=#:0 filter=$SYS/#:0 filter=+/#:0"),
                 ElementsAre("suback id=1 unspecified_error unspecified_error unspecified_error"));

@@ -32,7 +32,7 @@ const ListenerOptions* predecessor(const ListenerOptions& listener, const std::v
 
 bool ListenerOptions::loopback_only() const {
   const auto address = security::parse_address(endpoint.host);
-  return !proxy_protocol && (endpoint.host == "localhost" || (address && address->is_loopback()));
+  return !proxy_protocol.on && (endpoint.host == "localhost" || (address && address->is_loopback()));
 }
 
 bool ListenerOptions::anonymous_allowed(const std::optional<security::Address>& address) const {

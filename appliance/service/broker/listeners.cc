@@ -48,7 +48,8 @@ port::ListenOptions Listeners::socket_options(const ListenerOptions& from, bool 
   options.live = from.rates->live;
   if (from.protocol == settings::ListenerProtocol::ws) options.websocket_path = from.path;
   options.defer_accept = true;
-  options.proxy_protocol = from.proxy_protocol;
+  options.proxy_protocol = from.proxy_protocol.on;
+  options.proxies = from.proxy_protocol.proxies;
   options.certificate_field = static_cast<port::CertificateField>(from.certificate_field);
   options.reuse_port = true;  // of the workers, and of a later listener whose address includes this one
   options.joins = joins;

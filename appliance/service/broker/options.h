@@ -73,9 +73,10 @@ struct TokenOptions {
   std::vector<security::JwtKey> keys;
   security::JwtClaimNames claims;
   std::string audience{}, issuer{};  // empty: any
+  bool no_audience = false;          // a token with an audience is meant for another service (RFC 7519, 4.1.3)
 
   bool accepts(const std::vector<std::string>& audiences, const std::string& token_issuer) const {
-    return (audience.empty() || std::ranges::count(audiences, audience) > 0) &&
+    return (no_audience ? audiences.empty() : audience.empty() || std::ranges::count(audiences, audience) > 0) &&
            (issuer.empty() || issuer == token_issuer);
   }
 };

@@ -83,7 +83,9 @@ Result<std::unique_ptr<LineServer>> RequestServer::open(const LineServerContext&
   auto out = std::make_unique<RequestServer>(context, std::move(reader));
   PH_TRY(out->keys_.load());
   PH_TRY(out->server_.listen(context.network, at,
-                             {.tls = context.material.tls, .proxy_protocol = context.settings.proxy_protocol}));
+                             {.tls = context.material.tls,
+                              .proxy_protocol = context.settings.proxy_protocol,
+                              .proxies = context.settings.proxies}));
   log_info("input_listening", {{"input", context.settings.name}, {"address", out->server_.local().to_string()}});
   return out;
 }

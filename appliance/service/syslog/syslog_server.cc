@@ -119,6 +119,7 @@ class SyslogServer final : public LineServer {
     if (table.transport != settings::Transport::udp) {
       port::ListenOptions options{.tls = context.material.tls, .connections_max = table.connections_max};
       options.proxy_protocol = table.proxy_protocol;
+      options.proxies = table.proxies;
       PH_ASSIGN(listener_, context.network.listen(at, options, [this](std::unique_ptr<port::Connection>&& c) {
         return accept(std::move(c));
       }));

@@ -5,6 +5,7 @@
 
 #include "base/log.h"
 #include "base/stored_records.h"
+#include "core/security/lint.h"
 #include "core/security/records.h"
 #include "core/security/saslprep.h"
 
@@ -82,6 +83,7 @@ bool AccessStore::read(const std::string& key) {
 }
 
 void AccessStore::configure(security::PolicyData configured) {
+  dead_rules_.reset();
   const security::PolicyData before = std::exchange(configured_, std::move(configured));
   for (const security::Users* users : {&before.users, &std::as_const(configured_.users)})
     for (const auto& [name, user] : *users) apply(security::user_key(name));
@@ -97,6 +99,8 @@ void AccessStore::apply(const std::string& key) {
   if (key.starts_with(security::kUserPrefix)) {
     const std::string name = key.substr(security::kUserPrefix.size());
     const security::User *const added = entry(users_, name), *const written = entry(configured_.users, name);
+    const bool superuser = (added && added->superuser) || (written && written->superuser);
+    if (dead_rules_ && (!dead_rules_->empty() || superuser)) dead_rules_.reset();
     if (!added || !written) return policy_->set_user(name, added ? added : written);
     security::User both = *added;  // it has the password, but the restrictions of the configuration apply
     both.disabled = written->disabled;
@@ -104,6 +108,8 @@ void AccessStore::apply(const std::string& key) {
     policy_->set_user(name, &both);
   } else if (const auto id = security::rule_id(key)) {
     policy_->set_rule(configured_.rules.size() + *id, entry(rules_, *id));
+    // A new rule was checked, and ends no other one's effect. So a long import causes no search.
+    if (dead_rules_ && (!dead_rules_->empty() || !rules_.contains(*id))) dead_rules_.reset();
   } else if (key.starts_with(security::kBanPrefix) && key.size() > security::kBanPrefix.size()) {
     const Bans::key_type ban(static_cast<security::BanBy>(key[security::kBanPrefix.size()]),
                              key.substr(security::kBanPrefix.size() + 1));
@@ -202,6 +208,8 @@ void AccessStore::add_rule(const security::Rule& rule, std::move_only_function<v
     // An operator repeats the request after an unknown outcome. It then finds the first rule, or competes for its id.
     const bool repeated = tables_.shared() && !rules_.empty() && rules_.rbegin()->second == rule;
     if (!repeated && rules_.size() >= security::kRulesMax) return fail(errors::full, "too many rules");
+    if (const auto fault = repeated ? std::nullopt : security::lint_last_rule(*policy_, rule))
+      return fail(errors::invalid, fault->message + "; " + fault->remedy);
     *id = repeated ? rules_.rbegin()->first : last_rule_ + 1;
     return replace_row(tables_, security::rule_key(*id), encode(rule));
   };
@@ -210,6 +218,28 @@ void AccessStore::add_rule(const security::Rule& rule, std::move_only_function<v
       return then(std::unexpected(std::move(outcome.error())));
     then(*id);
   });
+}
+
+const std::map<uint64_t, std::string>& AccessStore::dead_rules() {
+  constexpr size_t kFaultsMax = 1000, kShownMax = 10;
+  if (dead_rules_) return *dead_rules_;
+  dead_rules_.emplace();
+  if (rules_.empty()) return *dead_rules_;
+  std::vector<const security::Rule*> all;
+  std::vector<uint64_t> ids;
+  for (const security::Rule& rule : configured_.rules) all.push_back(&rule);
+  for (const auto& [id, rule] : rules_) {
+    all.push_back(&rule);
+    ids.push_back(id);
+  }
+  security::PolicyData options;
+  static_cast<security::PolicyOptions&>(options) = configured_;
+  security::Policy empty(options);
+  empty.set_users_of(*policy_);
+  for (const security::RuleFault& fault : security::lint_rules(std::move(empty), all, kFaultsMax))
+    if (fault.rule >= configured_.rules.size() && dead_rules_->size() < kShownMax)
+      dead_rules_->emplace(ids[fault.rule - configured_.rules.size()], fault.message + "; " + fault.remedy);
+  return *dead_rules_;
 }
 
 void AccessStore::remove_rule(uint64_t id, Done done) {

@@ -53,7 +53,8 @@ class AccessStore {
   void remove_user(const std::string& name, Done done);
   /// Replaces existing users. A single node applies all or none; a cluster applies parts of table::kChangesMax.
   void import_users(security::Users users, Done done);
-  /// Returns the id of the rule. In a cluster, a rule that equals the last one is not added again.
+  /// Returns the id of the rule. In a cluster, a rule that equals the last one is not added again. A rule
+  /// without effect is invalid (core/security/lint.h).
   void add_rule(const security::Rule& rule, std::move_only_function<void(Result<uint64_t>)> done);
   void remove_rule(uint64_t id, Done done);
   /// Can extend a ban of the same kind and name, but never shortens it. bans() has the result.
@@ -64,6 +65,10 @@ class AccessStore {
   const security::Users& users() const { return users_; }
   const std::map<uint64_t, security::Rule>& rules() const { return rules_; }
   const Bans& bans() const { return bans_; }
+  const security::Policy& policy() const { return *policy_; }
+  /// Returns the first added rules without effect, by id. add_rule() refuses such rules, but an earlier release or a
+  /// later change of the configuration can cause them.
+  const std::map<uint64_t, std::string>& dead_rules();
   uint64_t unreadable() const { return unreadable_; }
 
  private:
@@ -82,6 +87,7 @@ class AccessStore {
   std::optional<security::Policy> policy_;
   security::Users users_;
   std::map<uint64_t, security::Rule> rules_;
+  std::optional<std::map<uint64_t, std::string>> dead_rules_;  // nullopt: outdated
   Bans bans_;
   uint64_t last_rule_ = 0;
   uint64_t unreadable_ = 0;

@@ -24,6 +24,7 @@ export function Kick({ clientid }: ClientProps) {
       return change("POST", "/banned", {
         as: "clientid",
         who: clientid,
+        literal: true,
         by: sessionStore.get()?.username,
         until: timeAfter(3600),
       });
