@@ -1,5 +1,6 @@
 """Upgrades and rollbacks with the real program of the last release, and a file that has an error of safety now."""
 from harness import config_api, previous
+from harness.appending import append, wait_lines
 from harness.fleet_verbs import run
 from harness.managed import TEMPLATE
 from harness.unsafe_file import REPAIRED, UNSAFE, boot, confines_meters, unsafe_alarms
@@ -106,3 +107,18 @@ def test_an_upgrade_during_the_soak_time_of_an_unsafe_plan_completes_it(net, sho
     shops.roll_out([gateway], template=template + '[broker.authz]\nno_match = "deny"\n')
     wait_until(lambda: not unsafe_alarms(gateway), 90, shops.places)
     shops.wait_phases("done")
+
+
+def test_an_upgraded_datacenter_masks_the_events_of_its_edges_and_drops_none(net, old, program):
+    filters = [{"keep": "ERROR"}, {"mask": r"pw=(?P<secret>\S+)"}]
+    dc = net.node("dc", agent={}, receiver={}, routes=[{"name": "all", "to": ["files"], "filter": filters}])
+    dc.program = old
+    dc.start().stop()
+    dc.program = program
+    edge = net.edge("edge", [dc])
+    net.start()
+    append(edge.source_dir / "a.log", "INFO pw=1\n")
+    append(dc.source_dir / "own.log", "INFO pw=1\nERROR\n")
+    assert wait_lines(dc, "a", 1) == ["INFO pw=***"]
+    assert wait_lines(dc, "own", 1) == ["ERROR"]
+    wait_until(lambda: unsafe_alarms(dc))
