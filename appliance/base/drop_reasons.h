@@ -1,6 +1,6 @@
 // The table of all reasons for which a node drops data that it has accepted. The released metrics, each admin::Alarm
-// for a loss, the lines of `posthouse audit` and the table in docs/guarantees.md derive from it. The names are a
-// contract with other programs: add rows, and never rename one. base/docs/drops.md has the design.
+// for a loss, the lines of `posthouse audit` and docs/reference/drops.md derive from it. Other programs read the
+// names, so a change of one needs an upgrade step. base/docs/drops.md has the design.
 #pragma once
 
 #include <cstddef>

@@ -73,8 +73,8 @@ def test_an_exception_without_a_break_is_a_fault(current, tmp_path):
     assert compare(tmp_path, current, copy) == (1, [f"exceptions.toml: no break matches {RELEASE}: verb status => *"])
 
 
-def test_each_exception_has_a_reason_and_its_step_on_the_upgrade_page():
-    page = (TREE / "docs/upgrade.md").read_text()
+def test_each_exception_has_a_reason_and_its_step_in_the_changelog():
+    page = (TREE / "CHANGELOG.md").read_text()
     for exception in tomllib.loads((INTERFACE / "exceptions.toml").read_text()).get("exception", []):
         assert exception["breaks"] and exception["reason"] and exception["step"], exception
         assert exception["step"] in page
