@@ -393,7 +393,7 @@ def test_an_upload_counts_only_if_its_connection_lasts(site, gw, user):  # noqa:
     for command, text, listing in (("config apply --no-confirm", QUEUE, "config export"),
                                    ("config put spare --no-confirm", "half", "config files"),
                                    ("publish state --qos 1 --retain", "half", "retained list"),
-                                   ("acl import -", "user ann\ntopic read a\n", "acl list"),
+                                   ("acl import -", "user ann\ntopic deny a\n", "acl list"),
                                    ("users add ann --stdin", "half", "users list")):
         before = gw.ssh(listing)
         assert "ssh.upload_cut" in upload(command, text, cut=True) and gw.ssh(listing) == before, command
