@@ -20,6 +20,7 @@
 #include "host/helper/stopped_node.h"
 #include "host/inventory/admin_keys.h"
 #include "host/revisions/cluster_change.h"
+#include "host/revisions/found_config.h"
 #include "host/revisions/node_service.h"
 #include "io/api_client.h"
 #include "io/config_file.h"
@@ -114,7 +115,11 @@ host::HelperAnswer replace_files(const std::string& config, const std::string& s
   for (const host::BackupFile& saved : files->files) options.files[saved.path] = saved.bytes;
   options.restore_credentials = true;
   bool temporary = false;
-  if (const auto settings = settings::parse(files->configuration, io::host_name()).settings) {
+  const settings::Outcome parsed = io::parse_config(files->configuration);
+  if (const auto& settings = parsed.settings) {
+    // A backup is stored data. So an unsafe file in it starts as it did on its node, with its alarms.
+    if (parsed.errors() > 0)
+      options.reverts = host::add_found_config(settings->node.data_dir, files->configuration).has_value();
     const auto made = host::make_temporary_certificate(*settings, host::config_directory(config), options.files);
     if (!made) return failure_of(kFailed, made.error());
     temporary = *made;

@@ -1,5 +1,6 @@
 """A node with the recorded data of the last release, and a file that has an error of safety now.
 test_old_version_unsafe.py has the cases that need the program of that release."""
+import shutil
 import subprocess
 
 from harness import previous
@@ -57,6 +58,26 @@ def test_commands_that_read_the_file_work(upgraded, program, tmp_path):
                   ["config", "history"], ["upgrade", "status"], ["support", tmp_path / "support.tar"]):
         done = subprocess.run([program, *words, "-c", upgraded.file], capture_output=True, env=upgraded.environment)
         assert done.returncode == 0, (words, done.stderr)
+
+
+def test_a_backup_with_the_found_file_is_restored_on_a_new_disk(upgraded, program, tmp_path):
+    def run(*words):
+        done = subprocess.run([program, *words, "-c", upgraded.file], capture_output=True, env=upgraded.environment)
+        assert done.returncode == 0, (words, done.stdout, done.stderr)
+
+    run("backup", tmp_path / "backup.tar")
+    upgraded.systemd.end()
+    shutil.rmtree(tmp_path / "far/data")
+    shutil.rmtree(upgraded.directory)
+    upgraded.directory.mkdir()
+    upgraded.file.write_text(upgraded.text())
+    assert boot(upgraded, program)
+    run("restore", "--no-confirm", tmp_path / "backup.tar")
+    for _ in range(2):
+        wait_until(lambda: unsafe_alarms(upgraded))
+        assert admits(upgraded, b"first") and boot(upgraded, program)
+    upgraded.file.write_text(upgraded.found + "# edited\n")
+    assert not boot(upgraded, program)
 
 
 def test_check_apply_and_reload_refuse_the_file(upgraded):

@@ -12,6 +12,7 @@
 #include "base/log.h"
 #include "core/settings/unsafe.h"
 #include "host/helper/durable_file.h"
+#include "host/helper/stopped_node.h"
 #include "host/revisions/revert_timer.h"
 #include "host/revisions/revision_log.h"
 #include "io/data_level_marker.h"
@@ -23,6 +24,7 @@ namespace {
 
 constexpr const char* kFoundConfigName = "/found-configuration";
 constexpr size_t kFoundConfigMax = 4096;
+constexpr size_t kUpgradeFilesMax = 2;
 
 std::string digest_of_config(const std::string& text) {
   return to_hex(io::MbedCrypto().digest(port::Hash::sha256, settings::node_part(text)));
@@ -30,6 +32,10 @@ std::string digest_of_config(const std::string& text) {
 
 std::string found_record(const std::string& data_dir) {
   return read_file(data_dir + kFoundConfigName, kFoundConfigMax).value_or("");
+}
+
+Result<> write_found_record(const std::string& data_dir, const std::vector<std::string>& lines) {
+  return replace_file(data_dir + kFoundConfigName, join_texts(lines, "\n") + "\n", {0600, ::geteuid(), ::getegid()});
 }
 
 /// Returns an empty string if there is no store.
@@ -47,6 +53,22 @@ std::string newest_manifest(const std::string& data_dir) {
 
 bool is_found_config(const std::string& data_dir, const std::string& text) {
   return found_record(data_dir).contains(digest_of_config(text));
+}
+
+Result<> add_found_config(const std::string& data_dir, const std::string& text) {
+  const auto add = [&]() -> Result<std::string> {
+    if (is_found_config(data_dir, text)) return "";
+    // The manifest and the files of the upgrade stay, and the file of an earlier restore makes room.
+    std::vector<std::string> lines = {"none"};
+    std::istringstream record(found_record(data_dir));
+    record >> lines.front();
+    for (std::string digest; lines.size() <= kUpgradeFilesMax && record >> digest;) lines.push_back(digest);
+    lines.push_back(digest_of_config(text));
+    PH_TRY(write_found_record(data_dir, lines));
+    return "";
+  };
+  PH_TRY(run_as_node(data_dir, kFoundConfigMax, add));
+  return {};
 }
 
 FoundConfig::FoundConfig(std::string data_dir, const std::string& path, const std::string& text)
@@ -75,8 +97,7 @@ bool FoundConfig::has(const std::string& text) const {
 void FoundConfig::save() {
   std::string manifest = newest_manifest(data_dir_);
   if (digests_.empty() || manifest.empty() || manifest == saved_manifest_) return;
-  const std::string record = manifest + "\n" + join_texts(digests_, "\n") + "\n";
-  if (const auto saved = replace_file(data_dir_ + kFoundConfigName, record, {0600, ::geteuid(), ::getegid()}))
+  if (const auto saved = write_found_record(data_dir_, {manifest, join_texts(digests_, "\n")}))
     saved_manifest_ = std::move(manifest);
   else
     log_warn("found_configuration_not_recorded", {{"error", saved.error().to_string()}});

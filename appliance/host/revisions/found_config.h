@@ -14,10 +14,15 @@
 #include <string>
 #include <vector>
 
+#include "base/result.h"
+
 namespace ph::host {
 
 /// Returns true if the record has this file. For other processes than the node.
 bool is_found_config(const std::string& data_dir, const std::string& text);
+/// Adds the file of a backup. Without it, a gateway that dies between its upgrade and the repair of its file could not
+/// be replaced. Call it while the process has one thread. Errors: store.failed, store.no_space.
+Result<> add_found_config(const std::string& data_dir, const std::string& text);
 
 class FoundConfig {
  public:
