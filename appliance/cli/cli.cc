@@ -29,6 +29,7 @@
 #include "io/descriptor_limit.h"
 #include "io/level_store.h"
 #include "io/signals.h"
+#include "io/unsafe_files.h"
 #include "port/files.h"
 
 namespace ph::cli {
@@ -58,7 +59,7 @@ std::string queue_decisions(const std::string& config) {
 Result<bool> reload_file(const std::string& path, const std::string& text, NodeConfig& sources) {
   if (path == "-") return fail(kReloadRefused, "the configuration came from standard input");
   PH_ASSIGN(const std::string fresh, io::read_config_text(path));
-  settings::Outcome outcome = io::parse_config(fresh);
+  settings::Outcome outcome = io::parse_config_with_files(fresh);
   for (const auto& d : outcome.diagnostics) log_warn("configuration_diagnosed", {{"diagnostic", d.to_string(path)}});
   if (!outcome.settings)
     return fail(kReloadRefused, fmt::format("{} has {}", path, counted(outcome.errors(), "error")));
@@ -119,6 +120,11 @@ int run_node(const std::string& config, Supervisor& supervisor) {
   auto text = io::read_config_text(config);
   if (!text) return failed(kInvalid, text.error());
   settings::Outcome outcome = io::parse_config(*text);
+  // A named file can change while nobody is there, as a renewed key does. So it stops only a first start, and later
+  // raises the alarm.
+  std::error_code ignored;
+  if (outcome.settings && !std::filesystem::exists(io::store_directory(outcome.settings->node.data_dir), ignored))
+    io::check_file_safety(outcome);
   std::fputs(log_lines(outcome.to_string(config), host::journald_reads_stderr()).c_str(), stderr);
   if (!outcome.settings) return kInvalid;
   const auto stored = io::read_position(*text);

@@ -72,11 +72,11 @@ NodeConfig::NodeConfig(Daemon& node, std::string file, const config::Position& s
 }
 
 Result<> NodeConfig::reload_file(std::string file, std::string queue_decisions) {
-  settings::Outcome outcome = io::parse_config(overlay_.over(file));
+  settings::Outcome outcome = io::parse_config_with_files(overlay_.over(file));
   const std::vector<settings::Diagnostic> unsafe = settings::unsafe_errors(outcome);
   PH_ASSIGN(settings::Settings fresh, valid_settings(std::move(outcome)));
   if (!unsafe.empty() && settings::node_part(file) != settings::node_part(file_)) {
-    if (io::parse_config(file).errors() > 0) return invalid_settings(unsafe);
+    if (io::parse_config_with_files(file).errors() > 0) return invalid_settings(unsafe);
     PH_TRY(refuse_new(unsafe));
   }
   PH_TRY(node_.reload(std::move(fresh), std::move(queue_decisions)));
@@ -98,9 +98,9 @@ Result<> NodeConfig::refuse_new(const std::vector<settings::Diagnostic>& unsafe)
 
 void NodeConfig::find_unsafe() {
   const std::string used = overlay_.over(file_);
-  unsafe_ = settings::unsafe_errors(io::parse_config(used));
+  unsafe_ = settings::unsafe_errors(io::parse_config_with_files(used));
   if (used == file_ || unsafe_.empty()) return;
-  const std::vector<settings::Diagnostic> own = settings::unsafe_errors(io::parse_config(file_));
+  const std::vector<settings::Diagnostic> own = settings::unsafe_errors(io::parse_config_with_files(file_));
   for (settings::Diagnostic& each : unsafe_) {
     const auto same = std::ranges::find(own, each.message, &settings::Diagnostic::message);
     each.place = same == own.end() ? settings::Place{} : same->place;
@@ -145,8 +145,8 @@ void NodeConfig::add_alarms(std::vector<admin::Alarm>& to) const {
 
 Result<NodeConfig::Checked> NodeConfig::prepare(const Step& step) const {
   settings::Outcome outcome = settings::parse(step.overlay.over(file_), io::host_name());
-  std::vector<settings::Diagnostic> unsafe = settings::unsafe_errors(outcome);
   io::check_files(outcome);
+  std::vector<settings::Diagnostic> unsafe = settings::unsafe_errors(outcome);
   PH_ASSIGN(settings::Settings fresh, valid_settings(std::move(outcome)));
   if (node_.assembly().events().changing())  // its queues are unknown meanwhile
     return fail(config::errors::unavailable, "the node is applying another change of its routes");

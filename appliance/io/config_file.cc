@@ -9,6 +9,7 @@
 #include "io/config_places.h"
 #include "io/encryption.h"
 #include "io/text_file.h"
+#include "io/unsafe_files.h"
 
 namespace ph::io {
 
@@ -47,6 +48,12 @@ void check_encryption(settings::Outcome& outcome) {
 settings::Outcome parse_config(const std::string& text) {
   settings::Outcome out = settings::parse(text, host_name());
   check_encryption(out);
+  return out;
+}
+
+settings::Outcome parse_config_with_files(const std::string& text) {
+  settings::Outcome out = parse_config(text);
+  check_file_safety(out);
   return out;
 }
 

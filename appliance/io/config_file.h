@@ -22,6 +22,8 @@ void check_encryption(settings::Outcome& outcome);
 
 /// Returns settings::parse() for this machine, with check_encryption().
 settings::Outcome parse_config(const std::string& text);
+/// The same with check_file_safety().
+settings::Outcome parse_config_with_files(const std::string& text);
 
 /// Reads and parses a configuration. Returns an error only if the file is unreadable; errors in its text are in the
 /// outcome.

@@ -6,18 +6,13 @@
 
 #include <algorithm>
 #include <cerrno>
-#include <cstdlib>
 #include <cstring>
-#include <filesystem>
-#include <set>
 
 #include "base/base64.h"
 #include "base/json_text.h"
-#include "base/saved_text.h"
 #include "core/security/jwt.h"
 #include "core/security/password.h"
 #include "core/security/psk.h"
-#include "core/security/rows.h"
 #include "io/clock.h"
 #include "io/config_file.h"
 #include "io/fleet_issuer.h"
@@ -26,6 +21,7 @@
 #include "io/tls/revocation_order.h"
 #include "io/tls/tls.h"
 #include "io/tls/tls_session.h"
+#include "io/unsafe_files.h"
 
 namespace ph::io {
 namespace {
@@ -37,18 +33,6 @@ using Kind = NamedFile::Kind;
 
 std::string date_of(WallTime t) {
   return to_rfc3339(t).substr(0, 10);
-}
-
-/// Returns true if the directories above a file let other users pass. The container has no other users, and its engine
-/// mounts secrets with fixed modes.
-bool others_reach(const std::string& path) {
-  if (std::getenv("POSTHOUSE_VOLUME")) return false;  // NOLINT(concurrency-mt-unsafe): no thread changes it
-  std::error_code ignored;
-  for (auto folder = std::filesystem::canonical(path, ignored); folder.has_relative_path();) {
-    folder = folder.parent_path();
-    if (struct stat info{}; ::stat(folder.c_str(), &info) == 0 && (info.st_mode & S_IXOTH) == 0) return false;
-  }
-  return true;
 }
 
 class FileCheck {
@@ -165,14 +149,6 @@ class FileCheck {
       return false;
     }
     if (S_ISDIR(info.st_mode)) return add(Severity::error, file.place, file.path + ": Is a directory"), false;
-    const bool secret = file.kind == Kind::key || file.kind == Kind::passwords || file.kind == Kind::psk ||
-                        file.kind == Kind::jwt_secret || file.kind == Kind::server_key ||
-                        file.kind == Kind::server_secret;
-    if (secret && (info.st_mode & S_IROTH) != 0 && others_reach(file.path))
-      outcome_.diagnostics.push_back({.place = file.place,
-                                      .message = file.path + ": every user of this machine can read it",
-                                      .hint = "chmod o= " + file.path,
-                                      .unsafe = true});
     if (::access(file.path.c_str(), R_OK) != 0)
       return add(Severity::warning, file.place, file.path + ": " + std::strerror(errno),
                  "what is in it was not checked"),
@@ -184,35 +160,9 @@ class FileCheck {
     const bool secret = file.kind == Kind::jwt_secret || file.kind == Kind::server_secret;
     const bool binary = of_tls(file) || file.kind == Kind::server_certificate || file.kind == Kind::server_key;
     const auto text = secret ? read_secret(file.path) : binary ? read_bytes(file.path) : read_installed_text(file.path);
-    if (!secret) check_encoding(outcome_, file.path, file.place);
     const std::string fault = text ? fault_of(file, *text) : text.error().detail;
     if (!fault.empty())
       add(Severity::error, file.place, fault.starts_with(file.path) ? fault : file.path + ": " + fault);
-    else if (outcome_.settings && (file.kind == Kind::passwords || file.kind == Kind::psk))
-      second_secrets(file, *text);
-  }
-  /// A table hides the row of a file with the same name. Removing either one would leave the other secret valid.
-  void second_secrets(const NamedFile& file, const std::string& text) {
-    const settings::Access& access = outcome_.settings->broker.access;
-    const auto uses_file = [&](const std::string& realm) {
-      const auto own = std::ranges::find(access.realms, realm, &settings::Realm::name);
-      return (own == access.realms.end() ? access.authn.password_file : own->password_file) == file.path;
-    };
-    const bool of_keys = file.kind == Kind::psk;
-    std::set<ByteView> written;
-    for (const auto& user : access.users)
-      if (!of_keys && !user.disabled && uses_file(user.realm)) written.insert(user.username);
-    for (const auto& key : access.psk_identities)
-      if (of_keys && key.realm.empty()) written.insert(key.identity);
-    const auto unique = security::for_each_row(
-        text, security::errors::bad_file, "name", "secret", [&](ByteView name, ByteView) -> Result<> {
-          if (!written.contains(name)) return {};
-          return fail(security::errors::bad_file,
-                      fmt::format("\"{}\" is also in [[broker.{}]]", name, of_keys ? "psk_identity" : "user"));
-        });
-    if (!unique)
-      outcome_.diagnostics.push_back({Severity::error, file.place, file.path + ": " + unique.error().detail,
-                                      "remove it from the file, whose secret is not in use", true});
   }
   std::string fault_of(const NamedFile& file, const std::string& text) const {
     auto why = [](const auto& result) { return result ? std::string() : result.error().detail; };
@@ -257,15 +207,9 @@ class FileCheck {
 
 void check_files(settings::Outcome& outcome) {
   FileCheck(outcome).run();
+  check_file_safety(outcome);
   check_encryption(outcome);
   std::ranges::stable_sort(outcome.diagnostics, {}, &Diagnostic::place);
-}
-
-void check_encoding(settings::Outcome& outcome, const std::string& path, settings::Place place) {
-  if (struct stat info{}; ::stat(path.c_str(), &info) != 0 || !S_ISREG(info.st_mode)) return;
-  if (missing_utf16_mark(read_bytes(path).value_or("")).empty()) return;
-  outcome.diagnostics.push_back(
-      {Severity::error, place, path + ": the text is in UTF-16 without a byte order mark", "save it as UTF-8", true});
 }
 
 }  // namespace ph::io

@@ -10,8 +10,4 @@ namespace ph::io {
 /// machine of the node.
 void check_files(settings::Outcome& outcome);
 
-/// Adds an error if a regular file is UTF-16 without a byte order mark. It counts as an error of safety, so that the
-/// file which a node finds at its upgrade still starts.
-void check_encoding(settings::Outcome& outcome, const std::string& path, settings::Place place);
-
 }  // namespace ph::io

@@ -101,8 +101,8 @@ def test_an_upgrade_during_the_soak_time_of_an_unsafe_plan_completes_it(net, sho
     shops.start_agent(gateway)
     shops.wait_phases("done")
     assert gateway.config_path.read_text() == planned
-    wait_until(lambda: "configuration_unsafe" in run(manager, "fleet", "status").stdout, 30, step=0.5)
-    assert 'no_match = "deny"' in run(gateway, "fleet", "status").stdout
+    wait_until(lambda: "configuration_unsafe" in run(manager, "fleet", "status").stdout and
+               'no_match = "deny"' in run(gateway, "fleet", "status").stdout, 30, step=0.5)
     assert "changes no decision" in shops.sign().stderr
     shops.roll_out([gateway], template=template + '[broker.authz]\nno_match = "deny"\n')
     wait_until(lambda: not unsafe_alarms(gateway), 90, shops.places)

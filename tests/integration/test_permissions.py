@@ -3,12 +3,14 @@ import os
 import pathlib
 import re
 import shutil
+import signal
 import stat
 import subprocess
 import tempfile
 
 import pytest
 from harness import readers, writers
+from harness.access import passwd
 from harness.waiting import wait_until
 
 FIRMWARE = pathlib.Path(__file__).resolve().parents[2] / "firmware"
@@ -86,6 +88,26 @@ def test_config_check_refuses_a_key_that_everybody_can_read(net):
             opened.chmod(mode)
         checked = node.command("config", "check", str(node.config_path))
     assert checked.returncode == 2 and "every user of this machine can read it" in checked.stderr
+
+
+def test_a_readable_password_file_stops_a_first_start_and_later_raises_an_alarm(open_net):
+    def unsafe():
+        return [alarm["text"] for alarm in node.status()["alarms"] if alarm["code"] == "configuration_unsafe"]
+    node = open_net.receiver("far")
+    file = passwd(open_net.folder / "passwd", {"ann": "first"})
+    node.tables["broker"] = {"authn": {"password_file": file}}
+    node.write_config()
+    file.chmod(0o644)
+    refused = node.command("run", "-c", str(node.config_path))
+    assert refused.returncode == 2 and "every user of this machine can read it" in refused.stderr
+    file.chmod(0o640)
+    node.start().stop()
+    file.chmod(0o644)
+    node.start()
+    assert "chmod o=" in wait_until(unsafe)[0]
+    file.chmod(0o640)
+    os.kill(node.pid, signal.SIGHUP)
+    wait_until(lambda: not unsafe())
 
 
 def blocked(node):

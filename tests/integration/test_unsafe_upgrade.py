@@ -100,7 +100,7 @@ def test_the_files_that_it_names_can_change(upgraded, tmp_path):
     passwd(upgraded.directory / "passwd", {"ann": "third"})
     subprocess.run(["systemctl", "reload", "posthouse.service"], env=upgraded.environment, check=True)
     wait_until(lambda: admits(upgraded, b"third"))
-    assert "errors of safety" in upgraded.status()["configuration"]["error"]
+    wait_until(lambda: "errors of safety" in upgraded.status()["configuration"].get("error", ""))
 
 
 @pytest.mark.parametrize("undo", ["revert", "boot"])

@@ -1,0 +1,12 @@
+// Finds the errors of safety in the files that a configuration names. A running node calls it too, for its alarms.
+#pragma once
+
+#include "core/settings/parse.h"
+
+namespace ph::io {
+
+/// Adds an error of safety for each secret that every user can read, each name with two secrets, and each text in
+/// UTF-16 without a byte order mark. Skips the files that are missing or damaged; check_files() reports those.
+void check_file_safety(settings::Outcome& outcome);
+
+}  // namespace ph::io
