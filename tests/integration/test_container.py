@@ -260,7 +260,7 @@ def test_the_stateful_set_forms_a_cluster_and_survives_new_addresses(make, tmp_p
         assert carries("ann")
         added = '[[listener]]\nname = "local"\nbind = "127.0.0.1:1883"\n'
         containers.project(tmp_path / "config", {"posthouse.toml": cores.files["posthouse.toml"] + added})
-        assert all(admits(pod.wait_log("configuration_reloaded"), None) for pod in cores.pods)
+        assert all(admits(pod.wait_log("configuration_reloaded"), None, port=1883) for pod in cores.pods)
         first.output("config", "apply", "--no-confirm", given=first.output("config", "export") + b"[broker]\ninflight_max = 7\n")
 
         assert [pod.stop() for pod in cores.pods] == [0, 0, 0]
