@@ -83,6 +83,17 @@ std::optional<Decoded> without_colour_codes(ByteView bytes) {
   return out;
 }
 
+std::optional<Decoded> without_line_ends(ByteView bytes) {
+  const ByteView text = bytes.substr(0, bytes.find_last_not_of("\r\n") + 1);
+  Decoded out(bytes);
+  size_t copied = 0;
+  for (size_t at = text.find("\r\n"); at != ByteView::npos; at = text.find("\r\n", at + 1))
+    out.copy({std::exchange(copied, at + 1), at});
+  if (copied == 0 && text.size() == bytes.size()) return std::nullopt;
+  out.copy({copied, text.size()});
+  return out;
+}
+
 std::optional<Decoded> from_latin1(ByteView bytes) {
   constexpr std::u16string_view kWindows = u"€\x81‚ƒ„…†‡ˆ‰Š‹Œ\x8DŽ\x8F\x90‘’“”•–—˜™š›œ\x9DžŸ";  // from 0x80 on
   static_assert(kWindows.size() == 32);

@@ -1,5 +1,5 @@
-// Decoders for spellings that hide a text from its pattern: control characters in print, colour codes and Latin-1.
-// Pure. Each returns nullopt if the bytes do not have that spelling. LineViews applies them.
+// Decoders for spellings that hide a text from its pattern: control characters in print, colour codes, line ends
+// and Latin-1. Pure. Each returns nullopt if the bytes do not have that spelling. LineViews applies them.
 #pragma once
 
 #include <optional>
@@ -15,6 +15,10 @@ std::optional<Decoded> with_control_characters(ByteView bytes);
 
 /// Removes colour codes, and the other escape sequences of a terminal (ECMA-48, 5.4; ECMA-35, 13).
 std::optional<Decoded> without_colour_codes(ByteView bytes);
+
+/// Removes the line ends at the end of the bytes, and the "\r" before each other "\n". In RE2, `$` matches before
+/// neither, so `pin=\d+$` would miss the lines of a Windows log.
+std::optional<Decoded> without_line_ends(ByteView bytes);
 
 /// Returns UTF-8, in which each invalid byte has become its character of Latin-1, or of its superset Windows-1252. A
 /// search for characters stops at an invalid byte, and would leave the rest of a secret.

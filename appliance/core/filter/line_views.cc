@@ -76,7 +76,9 @@ FilterClues::FilterClues()
 
 ClueSet::Buckets FilterClues::add(const RulePattern& pattern, bool mask) {
   const Pattern& any = pattern.bytes ? *pattern.bytes : *pattern.unicode;
-  anchored_mask = anchored_mask || (mask && std::ranges::any_of(tokens_of(any.whole.pattern()), is_anchor));
+  const bool has_anchor = std::ranges::any_of(tokens_of(any.whole.pattern()), is_anchor);
+  anchored = anchored || has_anchor;
+  anchored_mask = anchored_mask || (mask && has_anchor);
   drops = drops || !mask;
   unicode = unicode || pattern.unicode;
   // The clues decide only about ASCII lines.
@@ -128,6 +130,8 @@ void LineViews::add_spellings(bool piece, bool has_escapes, bool has_raw_bytes) 
   if (made_by_ < Decoder::wide)
     for (Decoded& text : from_wide_text(line_)) add_spelling(std::move(text), Decoder::wide);
   if (made_by_ < Decoder::colours && add_spelling(without_colour_codes(line_), Decoder::colours)) return;
+  if (made_by_ < Decoder::line_ends && clues_.anchored && add_spelling(without_line_ends(line_), Decoder::line_ends))
+    return;
   if (made_by_ < Decoder::latin1 && !ascii_ && clues_.unicode) add_spelling(from_latin1(line_), Decoder::latin1);
 }
 

@@ -3,8 +3,8 @@
 //
 // The views of a line are its bytes, its *levels* of JSON escapes, the base64 of certain members, and its *spellings*.
 // A spelling is the result of a decoder, and has views of its own. The decoders apply in this order, each at most once:
-// arrays of the journal, control characters in print, UTF-16 and UTF-32, colour codes, Latin-1. A usual line has only
-// its bytes, which one pass over it shows.
+// arrays of the journal, control characters in print, UTF-16 and UTF-32, colour codes, line ends, Latin-1. A usual
+// line has only its bytes, which one pass over it shows.
 #pragma once
 
 #include <array>
@@ -32,6 +32,7 @@ struct FilterClues {
   ClueSet set;
   ClueSet::Buckets base64_keys = 0;
   ClueSet::Buckets journal_cursor = 0;
+  bool anchored = false;  // a pattern has an anchor
   bool anchored_mask = false;
   bool drops = false;    // a pattern is a `keep` or a `drop`
   bool unicode = false;  // a pattern has a form for Unicode
@@ -44,7 +45,7 @@ class LineViews {
  public:
   /// At this depth of JSON in JSON, a quote has 255 backslashes.
   static constexpr size_t kLevelsMax = 8;
-  enum class Decoder : uint8_t { none, journal, controls, wide, colours, latin1 };
+  enum class Decoder : uint8_t { none, journal, controls, wide, colours, line_ends, latin1 };
 
   /// `piece`: the line is a part of a longer one. `made_by` has made the line, so only later decoders apply.
   /// Only one of the spellings of a line has `base64`, or nested base64 would take exponential time.

@@ -25,6 +25,14 @@ TEST(LineViews, a_colour_code_hides_no_text_in_any_of_its_spellings) {
   expect_found(kWordAfterPw, R"({"m":"pw\u001b[0m=a","n":1})", R"({"m":"pw\u001b[0m=***","n":1})");
 }
 
+TEST(LineViews, the_end_of_a_line_lies_before_its_line_end) {
+  for (const std::string end : {"\r", "\n", "\r\n", "\x1b[0m\r", "#015"})
+    expect_found(R"(pin=(?P<secret>\d+)$)", "pin=1 pin=12" + end, "pin=1 pin=***" + end);
+  expect_found(R"((?m)^pin=(?P<secret>\d+)$)", "pin=1\r\npin=2\r\nz", "pin=***\r\npin=***\r\nz");
+  expect_found(R"(pin=(?P<secret>\w+)$)", "pin=\xE9t\xE9\r", "pin=***\r");
+  EXPECT_FALSE(Filter::make({{.mask = "pin$"}}).value()->apply("\r\n").masked);
+}
+
 TEST(LineViews, escapes_and_base64_hide_no_text) {
   expect_found(R"re(say "(?P<secret>\w+)")re", R"({"m":"say \"a\""})", R"({"m":"say \"***\""})");
   expect_found(R"(a/(?P<secret>\w+))", R"(["a\/b"])", R"(["a\/***"])");
