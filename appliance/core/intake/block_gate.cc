@@ -102,11 +102,25 @@ std::optional<std::string> masked_properties(const Filter& filter, ByteView prop
   std::string out;
   mqtt::RawProperty property;
   for (ByteView rest = properties, before = rest; mqtt::next_property(rest, property); before = rest) {
-    if (property.id == mqtt::PropertyId::user_property)
+    using enum mqtt::PropertyId;
+    const ByteView encoded = before.substr(0, before.size() - rest.size());
+    if (property.id == user_property) {
       mqtt::put_user_property(out, valid(filter.mask(property.first).masked.value_or(std::string(property.first))),
                               valid(masked_member(filter, "{", property.first, property.second)));
-    else
-      out.append(before.substr(0, before.size() - rest.size()));
+      continue;
+    }
+    // One byte of id, two of size, and the text (MQTT 5.0, 2.2.2.2).
+    const bool is_text =
+        property.id == content_type || property.id == response_topic || property.id == correlation_data;
+    auto masked = is_text ? filter.mask(encoded.substr(3)).masked : std::nullopt;
+    if (!masked) {
+      out.append(encoded);
+      continue;
+    }
+    if (property.id == response_topic && (masked->empty() || masked->find_first_of("+#") != std::string::npos))
+      masked = filter::kReplacement;
+    if (property.id != correlation_data || masked->size() > UINT16_MAX) masked = valid(std::move(*masked));
+    out.append({encoded[0], static_cast<char>(masked->size() >> 8), static_cast<char>(masked->size())}).append(*masked);
   }
   return out == properties ? std::nullopt : std::optional(std::move(out));
 }

@@ -18,7 +18,7 @@
 
 namespace ph::intake {
 
-/// Returns the encoded properties of an MQTT message with masked user properties; nullopt if they have no secret.
+/// Returns the encoded properties of an MQTT message with masked texts and data; nullopt if they have no secret.
 std::optional<std::string> masked_properties(const filter::Filter& filter, ByteView properties);
 
 class BlockGate {

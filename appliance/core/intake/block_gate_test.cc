@@ -64,6 +64,10 @@ TEST(BlockGate, masks_the_payload_and_properties_of_an_offered_value) {
   std::string expected;
   mqtt::put_user_property(message.properties, "note", "pw=2");
   mqtt::put_user_property(expected, "note", "pw=***");
+  for (const char id : {'\x03', '\x08', '\x09'}) {  // content type, response topic, correlation data
+    message.properties.append({id, 0, 6}).append("r/pw=3");
+    expected.append({id, 0, 8}).append("r/pw=***");
+  }
   const auto out = event::unwrap_value(BlockGate(kGateRules).pass(event::wrap_value({message, true})).blocks.at(0));
   EXPECT_EQ(std::tuple(out->message.payload.view(), out->message.properties, out->second_hand),
             std::tuple("pw=***", expected, true));
