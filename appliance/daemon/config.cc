@@ -135,8 +135,9 @@ void NodeConfig::add_alarms(std::vector<admin::Alarm>& to) const {
   for (size_t i = 0; i < std::min(unsafe_.size(), kShownMax); ++i) {
     const settings::Diagnostic& each = unsafe_[i];
     to.push_back({std::string(settings::kUnsafeAlarm),
-                  each.place.line > 0 ? fmt::format("posthouse.toml:{}:{}", each.place.line, each.place.column)
-                                      : fmt::format("cluster keys, error {}", i + 1),
+                  each.place.line > 0
+                      ? fmt::format("posthouse.toml:{}:{}", each.place.line, each.place.column)
+                      : fmt::format("{}, error {}", overlay_.keys.empty() ? "posthouse.toml" : "cluster keys", i + 1),
                   each.message + "; " + each.hint});
   }
   for (const auto& [id, text] : node_.assembly().access().store().dead_rules())

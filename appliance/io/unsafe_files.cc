@@ -58,9 +58,25 @@ Result<> find_second_secret(const settings::Access& access, const NamedFile& fil
   return found ? unique : Result<>();
 }
 
+/// `exclude = ["private"]` matches a file of that name, and none in the directory.
+void find_excluded_directories(settings::Outcome& outcome, const std::string& root,
+                               const std::vector<std::string>& exclude) {
+  std::error_code ignored;
+  for (const std::string& name : exclude)
+    if (!name.empty() && !name.ends_with('/') && std::ranges::count(exclude, name + "/*") == 0 &&
+        std::filesystem::is_directory(std::filesystem::path(root) / name, ignored))
+      add_unsafe(outcome, {}, fmt::format("`exclude` matches only files, but {}/{} is a directory", root, name),
+                 fmt::format("write \"{}/*\"", name));
+}
+
 }  // namespace
 
 void check_file_safety(settings::Outcome& outcome) {
+  if (outcome.settings && outcome.settings->agent) {
+    const settings::Agent& agent = *outcome.settings->agent;
+    find_excluded_directories(outcome, agent.dir, agent.exclude);
+    for (const auto& tree : agent.directories) find_excluded_directories(outcome, tree.dir, tree.exclude);
+  }
   for (const NamedFile& file : outcome.files) {
     struct stat info{};
     if (::stat(file.path.c_str(), &info) != 0 || S_ISDIR(info.st_mode)) continue;

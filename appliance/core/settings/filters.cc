@@ -4,6 +4,7 @@
 
 #include "core/event_routes/route_table.h"
 #include "core/filter/filter.h"
+#include "core/filter/pattern_mistakes.h"
 
 namespace ph::settings {
 namespace {
@@ -39,6 +40,13 @@ void check_drop_scope(const Settings& settings, const Route& route, const At& at
                    "` applies to them",
                "add drop_scope = \"all\" to the [[route]], or drop_scope = \"local\" for only the events that enter at "
                "this node");
+}
+
+void check_mistakes(const filter::Rule& rule, const At& row, Diagnostics& out) {
+  for (const auto& [key, pattern] : {std::pair("keep", &rule.keep), {"drop", &rule.drop}, {"mask", &rule.mask}})
+    if (const auto mistake = filter::mistake_in(*pattern, pattern == &rule.mask))
+      out.unsafe(row.place(key), "`" + std::string(key) + "` " + std::string(mistake->cause),
+                 std::string(mistake->remedy));
 }
 
 }  // namespace
@@ -104,12 +112,14 @@ void check_filters(const Settings& settings, const Route& route, const At& at, D
       out.error(row.place(!rule.mask.empty()   ? "mask"
                           : !rule.drop.empty() ? "drop"
                                                : "keep"),
-                "[[route.filter]]: " + made.error());
+                "[[route.filter]]: " + made.error(),
+                rule.mask.contains("(?<secret>") ? "write the group as (?P<secret>...)" : "");
     else if (!rule.drop.empty() && drops("") && drops("\x01 0a"))
       out.warning(row.place("drop"), "`drop` matches an empty text, so it may drop every event");
     else if (rule.replace && (rule.replace->contains("$1") || rule.replace->contains("\\1")))
       out.warning(row.place("replace"), "`replace` is written as it is, without groups",
                   "to keep a part of the match, put the rest into (?P<secret>...)");
+    if (made) check_mistakes(rule, row, out);
   }
   check_drop_scope(settings, route, at, out);
 }

@@ -5,6 +5,7 @@
 #include "core/security/address.h"
 #include "core/settings/address.h"
 #include "core/settings/at.h"
+#include "core/settings/dead_patterns.h"
 #include "core/settings/dead_rules.h"
 #include "core/settings/key.h"
 #include "core/settings/paths.h"
@@ -90,6 +91,7 @@ void note_stars_in_filters(const Value& root, Diagnostics& out) {
 void check_hazards(const Value& root, const Settings& settings, Diagnostics& out) {
   const At file{&root};
   note_stars_in_filters(root, out);
+  check_dead_patterns(root, out);
   if (settings.agent) source_directory(file.inner("agent"), *settings.agent, out);
   for (size_t i = 0; i < settings.listeners.size(); ++i)
     listener(file.row("listener", i), settings.listeners[i], file.has("tls"), out);
