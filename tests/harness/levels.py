@@ -140,3 +140,20 @@ class LogTree(Backlog):
 
 
 BACKLOGS = Backlog.__subclasses__()
+
+
+def mask_at_a_relay(tables):
+    tables["route"][0]["filter"] = [{"mask": "secret"}]
+
+
+def escape_of_a_character(tables):
+    tables["route"].insert(0, {"name": "pay", "topics": ["pay"], "to": ["next"], "filter": [{"mask": r"\d+\x{20AC}"}]})
+    tables["listener"] = [{"bind": "127.0.0.1:1883"}]
+
+
+def address_with_an_interface(tables):
+    tables["upstream"][0] |= {"addresses": ["[fe80::1%lo]:3706"], "insecure_plain": True}
+
+
+# Changes of a relay's tables that the previous release refuses, although it has their keys.
+NEW_USES = [mask_at_a_relay, escape_of_a_character, address_with_an_interface]

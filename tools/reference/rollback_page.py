@@ -14,7 +14,7 @@ def text(tree: pathlib.Path) -> str:
             enabled_by[row["name"]].append(f'`{row["key"]} = "{row["value"]}"`' if "value" in row else f"`{row['key']}`")
     restricting = {row["name"] for row in rows if row["restricts_access"] == "true"}
     return (f"# New settings of this release\n{NOTICE}\n"
-            "The previous release refuses these settings, even with their default values. "
+            "The previous release refuses these settings and uses; a new key counts even with its default value. "
             "`posthouse upgrade check-rollback VERSION` lists\nthose that a node uses, and checks its data "
             "([rollback](../upgrade.md#rollback)).\n\n" + table(
                 ["feature", "enabled by", "restricts access"],

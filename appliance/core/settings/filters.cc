@@ -29,9 +29,7 @@ void check_drop_scope(const Settings& settings, const Route& route, const At& at
   if (rule == route.filters.end() || drops_all_events(settings, route)) return;
   const std::string key = rule->keep.empty() ? "drop" : "keep";
   const Place place = at.row("filter", static_cast<size_t>(rule - route.filters.begin())).place(key);
-  const bool enters =
-      settings.agent || !settings.inputs.empty() || !settings.receiver->lsd.empty() || !route.topics.empty();
-  if (!enters)
+  if (takes_only_peer_events(settings, route))
     out.unsafe(place, "`" + key + "` would have no effect, because all events of its route come from other nodes",
                "to apply it to them, add drop_scope = \"all\" to the [[route]]");
   else if (!route.drop_scope)
@@ -79,6 +77,11 @@ Key<Route> drop_scope_key() {
 
 bool takes_peer_events(const Settings& settings, const Route& route) {
   return settings.receiver && !settings.receiver->link.empty() && (route.topics.empty() || !route.categories.empty());
+}
+
+bool takes_only_peer_events(const Settings& settings, const Route& route) {
+  return takes_peer_events(settings, route) && !settings.agent && settings.inputs.empty() &&
+         settings.receiver->lsd.empty() && route.topics.empty();
 }
 
 bool drops_all_events(const Settings& settings, const Route& route) {

@@ -81,7 +81,7 @@ std::string with_access_of(const std::string& earlier, std::string_view present,
                            Features table) {
   Value now = settings::read_tree(present);
   for (const Feature& feature : unreadable_features(present, version, table))
-    erase_feature(now, feature.key, feature.value);
+    if (!feature.used) erase_feature(now, feature.key, feature.value);  // the key of the others has further uses
   Value root = settings::read_tree(earlier);
   carry_broker(root, now);
   carry_links(root, now);

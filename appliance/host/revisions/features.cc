@@ -3,13 +3,44 @@
 #include <algorithm>
 
 #include "base/release_features.h"
+#include "core/filter/byte_regex.h"
 #include "core/settings/document.h"
+#include "core/settings/filters.h"
 #include "core/settings/parse.h"
+#include "core/settings/tree.h"
 
 namespace ph::host {
 namespace {
 
-// tools/lint/formats.py reads the rows, so each member is a literal.
+bool filters_only_peers(std::string_view configuration) {
+  const auto parsed = settings::parse(configuration, "posthouse").settings;
+  return parsed && std::ranges::any_of(parsed->routes, [&](const settings::Route& route) {
+           return !route.filters.empty() && settings::takes_only_peer_events(*parsed, route);
+         });
+}
+
+/// Returns true if `test(key, text)` holds for a string of the configuration.
+bool has_string(std::string_view configuration, const auto& test) {
+  const settings::Value root = settings::read_tree(configuration);
+  bool found = false;
+  settings::for_each_string(
+      root, {}, [&](const std::string& key, const settings::Value& value) { found = found || test(key, value.text); });
+  return found;
+}
+
+bool has_unicode_escape(std::string_view configuration) {
+  return has_string(configuration, [](const std::string& key, const std::string& text) {
+    return key.starts_with("route.filter.") && !key.ends_with(".replace") && !filter::byte_regex(text).ok();
+  });
+}
+
+bool names_interface(std::string_view configuration) {
+  static const RE2 kScoped(R"(\[[0-9A-Fa-f:]+%[^\]]+\]:\d+)");
+  return has_string(configuration,
+                    [](const std::string&, const std::string& text) { return RE2::FullMatch(text, kScoped); });
+}
+
+// tools/lint/formats.py reads the rows, so each member but `used` is a literal.
 constexpr Feature kFeatures[] = {
     {.name = "list of proxies", .since = "0.5.0", .key = "listener.proxies", .restricts_access = true},
     {.name = "list of proxies", .since = "0.5.0", .key = "input.proxies", .restricts_access = true},
@@ -28,6 +59,21 @@ constexpr Feature kFeatures[] = {
      .key = "cluster.store.insecure_plain",
      .restricts_access = false},
     {.name = "scope of keep and drop", .since = "0.5.0", .key = "route.drop_scope", .restricts_access = true},
+    {.name = "a filter on a route that has only the events of other nodes",
+     .since = "0.5.0",
+     .key = "route.filter",
+     .restricts_access = true,
+     .used = filters_only_peers},
+    {.name = "a pattern with the escape of a character above 255",
+     .since = "0.5.0",
+     .key = "route.filter",
+     .restricts_access = true,
+     .used = has_unicode_escape},
+    {.name = "an IPv6 address with its interface, also in other keys",
+     .since = "0.5.0",
+     .key = "upstream.addresses",
+     .restricts_access = false,
+     .used = names_interface},
 };
 
 /// Returns true if the key at `path` below `at` exists, and has `value` unless that is empty. Searches each element of
@@ -52,7 +98,8 @@ std::vector<Feature> unreadable_features(std::string_view configuration, std::st
   const settings::Value root = settings::read_document(configuration, ignored);  // with the names as they are written
   std::vector<Feature> out;
   for (const Feature& feature : table)
-    if (is_older(version, feature.since) && !feature.key.empty() && has_key(root, feature.key, feature.value))
+    if (is_older(version, feature.since) && !feature.key.empty() &&
+        (feature.used ? feature.used(configuration) : has_key(root, feature.key, feature.value)))
       out.push_back(feature);
   return out;
 }

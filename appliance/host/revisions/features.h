@@ -22,6 +22,8 @@ struct Feature {
   std::string_view key;    // key or table that enables it; empty: older versions leave its records alone
   std::string_view value;  // text that enables it, if older versions have the key; empty: any value
   bool restricts_access = false;
+  /// For a new use of a key that older versions have: returns true if the configuration has that use.
+  bool (*used)(std::string_view configuration) = nullptr;
 };
 using Features = std::span<const Feature>;
 
