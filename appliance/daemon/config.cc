@@ -170,7 +170,18 @@ Result<NodeConfig::Checked> NodeConfig::prepare(const Step& step) const {
 
 Result<> NodeConfig::check(const Step& step) const {
   PH_ASSIGN(const Checked checked, prepare(step));
-  return refuse_new(checked.unsafe);
+  return is_way_back(step.overlay) ? Result<>() : refuse_new(checked.unsafe);
+}
+
+/// Until `finalize`, a stored revision may return even if it is unsafe. Its repair can need a key that the previous
+/// release refuses, and the way back to that release would otherwise be closed.
+bool NodeConfig::is_way_back(const config::Overlay& overlay) const {
+  auto& storage = node_.assembly().storage();
+  if (storage.data_level() == kCurrentLevel || overlay == overlay_) return false;
+  return overlay.keys.empty() || std::ranges::any_of(applier_.log().revisions, [&](const config::Revision& each) {
+           const auto stored = config::read_overlay(storage.tables(), each.number);
+           return stored && stored->keys == overlay.keys;
+         });
 }
 
 /// A revision in the log is stored data, perhaps of the previous release. It applies even if it is unsafe.

@@ -35,6 +35,7 @@ class NodeConfig final : public config::Target {
     std::vector<settings::Diagnostic> unsafe;
   };
   Result<Checked> prepare(const Step& step) const;
+  bool is_way_back(const config::Overlay& overlay) const;
   Result<> refuse_new(const std::vector<settings::Diagnostic>& unsafe) const;
   void find_unsafe();
   void compare_with_file(bool edited);

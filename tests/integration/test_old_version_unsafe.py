@@ -67,6 +67,11 @@ def test_settings_that_the_api_has_stored_apply_until_the_api_repairs_them(net, 
     assert config_api.ask(node, "/apply", {"text": config_api.edited(node, broker={**UNSAFE, "inflight_max": 7})})[0] == 400
     config_api.answer(node, "/apply", {"text": config_api.edited(node, broker=REPAIRED)})
     wait_until(lambda: not unsafe_alarms(node))
+    config_api.answer(node, "/rollback", {"revision": 1})
+    wait_until(lambda: unsafe_alarms(node))
+    config_api.answer(node, "/rollback", {"revision": 2})
+    levels.finalize(node)
+    assert config_api.ask(node, "/rollback", {"revision": 1})[0] == 400
 
 
 def test_a_stored_rule_without_effect_stays_and_raises_the_alarm(net, old, program):

@@ -113,8 +113,13 @@ def test_an_unconfirmed_repair_returns_to_the_found_file(upgraded, program, undo
     wait_until(lambda: unsafe_alarms(upgraded))
 
 
-def test_a_confirmed_repair_is_not_rolled_back(upgraded):
-    assert upgraded.run("apply", "--no-confirm", text=upgraded.text(broker={**upgraded.broker, **REPAIRED}))[0] == 0
+def test_a_rollback_returns_to_the_found_file_only_until_finalizing(upgraded, program):
+    repaired = upgraded.text(broker={**upgraded.broker, **REPAIRED})
+    assert upgraded.run("apply", "--no-confirm", text=repaired)[0] == 0
+    assert upgraded.run("rollback", "--no-confirm")[0] == 0 and upgraded.file.read_text() == upgraded.found
+    wait_until(lambda: unsafe_alarms(upgraded))
+    assert upgraded.run("apply", "--no-confirm", text=repaired)[0] == 0
+    subprocess.run([program, "upgrade", "finalize", "-c", upgraded.file], env=upgraded.environment, check=True)
     assert upgraded.run("rollback", "--no-confirm")[0] == 2
 
     @eventually

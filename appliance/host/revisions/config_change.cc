@@ -22,6 +22,7 @@
 #include "host/helper/durable_file.h"
 #include "host/inventory/inventory.h"
 #include "host/revisions/file_history.h"
+#include "host/revisions/found_config.h"
 #include "host/revisions/refusal.h"
 #include "host/revisions/rollback_check.h"
 #include "host/revisions/rollback_target.h"
@@ -321,6 +322,8 @@ HelperAnswer ConfigChange::rollback(std::optional<uint64_t> revision, const Chan
   if (!keys) return failure(keys.error());
   ChangeOptions with_files = options;
   with_files.files = earlier->files;
+  if (const auto then = settings_in(earlier->text); then && may_return_to(then->node.data_dir, earlier->text))
+    with_files.reverts = true;
   HelperAnswer answer = change(*log, earlier->text, with_files, "rollback to " + std::to_string(*revision));
   if (locks_out && (answer.exit == 0 || !release_admin_keys(*keys)))
     answer.text +=

@@ -38,6 +38,10 @@ Result<> write_found_record(const std::string& data_dir, const std::vector<std::
   return replace_file(data_dir + kFoundConfigName, join_texts(lines, "\n") + "\n", {0600, ::geteuid(), ::getegid()});
 }
 
+bool is_finalized(const std::string& data_dir) {
+  return io::read_data_level(io::store_directory(data_dir)) == kCurrentLevel;
+}
+
 /// Returns an empty string if there is no store.
 std::string newest_manifest(const std::string& data_dir) {
   std::string out;
@@ -53,6 +57,10 @@ std::string newest_manifest(const std::string& data_dir) {
 
 bool is_found_config(const std::string& data_dir, const std::string& text) {
   return found_record(data_dir).contains(digest_of_config(text));
+}
+
+bool may_return_to(const std::string& data_dir, const std::string& text) {
+  return !is_finalized(data_dir) && is_found_config(data_dir, text);
 }
 
 Result<> add_found_config(const std::string& data_dir, const std::string& text) {
@@ -77,8 +85,7 @@ FoundConfig::FoundConfig(std::string data_dir, const std::string& path, const st
   record >> saved_manifest_;
   for (std::string digest; record >> digest;) digests_.push_back(digest);
   const std::string manifest = newest_manifest(data_dir_);
-  const bool finalized = io::read_data_level(io::store_directory(data_dir_)) == kCurrentLevel;
-  if (manifest.empty() || manifest == saved_manifest_ || finalized) return;
+  if (manifest.empty() || manifest == saved_manifest_ || is_finalized(data_dir_)) return;
   digests_ = {digest_of_config(text)};
   // If a change waits for its confirmation during the upgrade, the file before it may still return.
   const RevisionLog log = RevisionLog::read(revisions_of(path));

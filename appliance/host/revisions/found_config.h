@@ -20,6 +20,9 @@ namespace ph::host {
 
 /// Returns true if the record has this file. For other processes than the node.
 bool is_found_config(const std::string& data_dir, const std::string& text);
+/// Returns true if `config rollback` may return to this file: until `finalize`. The repair of an unsafe file can need a
+/// key that the previous release refuses, and the way back to that release would otherwise be closed.
+bool may_return_to(const std::string& data_dir, const std::string& text);
 /// Adds the file of a backup. Without it, a gateway that dies between its upgrade and the repair of its file could not
 /// be replaced. Call it while the process has one thread. Errors: store.failed, store.no_space.
 Result<> add_found_config(const std::string& data_dir, const std::string& text);
