@@ -133,3 +133,11 @@ def test_a_failed_apply_keeps_an_invalid_file(gateway, net, present):
     taken = net.node("other", listener=True).start().tables["listener"]
     assert gateway.run("apply", "--no-confirm", text=gateway.text(listener=taken))[0] != 0
     assert gateway.file.read_bytes() == present
+
+
+def test_a_failed_apply_over_an_invalid_file_leaves_the_node_running(gateway, net):
+    gateway.start().file.write_text("junk = [\n")
+    taken = net.node("other", listener=True).start().tables["listener"]
+    before = gateway.systemd.pid()
+    assert gateway.run("apply", "--no-confirm", text=gateway.text(listener=taken))[0] != 0
+    assert gateway.systemd.pid() == before and gateway.file.read_text() == "junk = [\n"

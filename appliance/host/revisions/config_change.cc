@@ -507,7 +507,10 @@ Result<> ConfigChange::take_back(RevisionLog& log, RevisionState state, bool at_
   if (pending.previous == 0) PH_TRY(copy_or_remove(directory_ + kReplacedFile, file_));
   // The change stays pending until the daemon uses the previous revision: a crash in between repeats this at boot.
   Result<> used;
-  if (!at_boot && (previous != now || !earlier.files.empty() || !find_node({previous}))) used = use(now, previous);
+  // If the node has refused the change, and the file before it was invalid, a restart would only end a healthy node.
+  const bool unaffected = state == RevisionState::failed && pending.previous == 0 && find_node({now});
+  if (!at_boot && !unaffected && (previous != now || !earlier.files.empty() || !find_node({previous})))
+    used = use(now, previous);
   log.set_state(pending.revision, state);
   log.set_current(pending.previous);
   log.set_pending({});
