@@ -140,7 +140,8 @@ int run_node(const std::string& config, Supervisor& supervisor) {
   host::FoundConfig found(settings->node.data_dir, config, *text);
   if (unsafe && !found.has(*text))
     return failed(kInvalid,
-                  {config::errors::invalid, config + " has errors of safety; `posthouse config check` lists them"});
+                  {config::errors::invalid, config + " has errors of safety, and is not the unchanged file that an "
+                                                     "upgrade has found; `posthouse config check` lists them"});
   settings->api.socket = io::api_socket_to_serve(*settings);
   io::reserve_descriptors(connections_max(*settings) + io::kDescriptorReserve);
   log_configure(settings->log.level, host::journald_reads_stderr());
