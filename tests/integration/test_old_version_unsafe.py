@@ -1,5 +1,5 @@
 """Upgrades and rollbacks with the real program of the last release, and a file that has an error of safety now."""
-from harness import config_api, previous
+from harness import config_api, levels, previous
 from harness.appending import append, wait_lines
 from harness.fleet_verbs import run
 from harness.managed import TEMPLATE

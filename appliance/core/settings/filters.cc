@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "core/event_routes/route_table.h"
+#include "core/filter/byte_regex.h"
 #include "core/filter/filter.h"
 #include "core/filter/pattern_mistakes.h"
 
@@ -82,6 +83,10 @@ bool takes_peer_events(const Settings& settings, const Route& route) {
 bool takes_only_peer_events(const Settings& settings, const Route& route) {
   return takes_peer_events(settings, route) && !settings.agent && settings.inputs.empty() &&
          settings.receiver->lsd.empty() && route.topics.empty();
+}
+
+bool is_only_for_unicode(const std::string& pattern) {
+  return !filter::byte_regex(pattern).ok();
 }
 
 bool drops_all_events(const Settings& settings, const Route& route) {

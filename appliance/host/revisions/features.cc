@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "base/release_features.h"
-#include "core/filter/byte_regex.h"
+#include "core/settings/address.h"
 #include "core/settings/document.h"
 #include "core/settings/filters.h"
 #include "core/settings/parse.h"
@@ -30,14 +30,14 @@ bool has_string(std::string_view configuration, const auto& test) {
 
 bool has_unicode_escape(std::string_view configuration) {
   return has_string(configuration, [](const std::string& key, const std::string& text) {
-    return key.starts_with("route.filter.") && !key.ends_with(".replace") && !filter::byte_regex(text).ok();
+    return key.starts_with("route.filter.") && !key.ends_with(".replace") && settings::is_only_for_unicode(text);
   });
 }
 
 bool names_interface(std::string_view configuration) {
-  static const RE2 kScoped(R"(\[[0-9A-Fa-f:]+%[^\]]+\]:\d+)");
-  return has_string(configuration,
-                    [](const std::string&, const std::string& text) { return RE2::FullMatch(text, kScoped); });
+  return has_string(configuration, [](const std::string&, const std::string& text) {
+    return text.starts_with('[') && text.contains('%') && settings::parse_host_port(text, true);
+  });
 }
 
 // tools/lint/formats.py reads the rows, so each member but `used` is a literal.
