@@ -134,7 +134,7 @@ void NodeConfig::add_alarms(std::vector<admin::Alarm>& to) const {
   constexpr size_t kShownMax = 20;  // the list of alarms has a limit, and other alarms must fit into it
   for (size_t i = 0; i < std::min(unsafe_.size(), kShownMax); ++i) {
     const settings::Diagnostic& each = unsafe_[i];
-    to.push_back({std::string(settings::kUnsafeAlarm),
+    to.push_back({"configuration_unsafe",
                   each.place.line > 0
                       ? fmt::format("posthouse.toml:{}:{}", each.place.line, each.place.column)
                       : fmt::format("{}, error {}", overlay_.keys.empty() ? "posthouse.toml" : "cluster keys", i + 1),
@@ -142,7 +142,7 @@ void NodeConfig::add_alarms(std::vector<admin::Alarm>& to) const {
                       ". Until then, any other edit of the file is refused, and can prevent the next start"});
   }
   for (const auto& [id, text] : node_.assembly().access().store().dead_rules())
-    to.push_back({std::string(settings::kUnsafeAlarm), fmt::format("rule {} of `posthouse acl list`", id), text});
+    to.push_back({"configuration_unsafe", fmt::format("rule {} of `posthouse acl list`", id), text});
 }
 
 Result<NodeConfig::Checked> NodeConfig::prepare(const Step& step) const {
