@@ -96,6 +96,7 @@ def retained(node, *filters):
                     values[packet.topic] = packet.payload.decode()
                 if packet.qos:
                     client.send(wire.ack(wire.PUBACK, packet.id))
+        client.ping()  # a close with unread input resets the connection, and the broker would lose the last PUBACK
     del values["end"]
     return values
 
