@@ -21,7 +21,8 @@ class Balancer:
                    "bind :1883": f"bind {self.host}:{self.mqtt_port}", "/etc/haproxy/posthouse-ca.crt": f"{cluster.pki}/ca.crt"}
         for number, node in enumerate(cluster, 1):
             address = f"{node.host}:{ports.take()}"
-            node.tables["listener"].append({"bind": address, "proxy_protocol": True, "tls": False, "allow_anonymous": True})
+            node.tables["listener"].append({"bind": address, "proxy_protocol": True, "proxies": [f"{node.host}/16"], "tls": False,
+                                            "allow_anonymous": True})
             node.write_config()
             changes[f"10.0.0.{number}:1884 port 18083"] = f"{address} port {node.ports['api']}"
         text = CONFIG.read_text() + "".join(f"    server {node.name} 10.0.0.{number}:1884 port 18083\n"

@@ -34,7 +34,7 @@ DOCUMENTS = {
     "cli/events_node.cc": ["/events/*", "service/consumers/*.cc", "service/admin/error_json.cc"],
     "cli/fleet_actions.cc": ["/fleet/actions"],
     "cli/fleet_enrolment.cc": ["/fleet/invitations*", "/fleet/certificates*"],
-    "cli/fleet_rollouts.cc": ["/fleet/keys", "/fleet/preview", "/fleet/rollouts*", "/fleet/self"],
+    "cli/fleet_rollouts.cc": ["/alarms", "/fleet/gateways", "/fleet/keys", "/fleet/preview", "/fleet/rollouts*", "/fleet/self"],
     "cli/fleet_setup.cc": ["/configs/document", "/fleet/gateways"],
     "cli/import.cc": ["/authentication/*", "/authorization/*"],
     "cli/maintenance.cc": [STATUS, "cli/maintenance.cc"],

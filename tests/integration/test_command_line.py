@@ -55,7 +55,7 @@ def test_the_configuration_names_the_socket(net):
     by_environment = run(node.program, "status", "--json", POSTHOUSE_CONFIG=str(node.config_path))
     assert json.loads(by_environment.stdout)["node"] == "one"
     assert json.loads(by_environment.stdout)["schema"] == 1
-    assert json.loads(by_environment.stdout).keys() == node.status().keys() | {"schema", "time_at"}
+    assert json.loads(by_environment.stdout).keys() == node.status().keys() - {"time_ms"} | {"schema", "time_at"}
     wrong = run(node.program, "status", POSTHOUSE_CONFIG=str(node.folder / "none.toml"))
     assert wrong.returncode == 2 and "none.toml" in wrong.stderr
     refused = run(node.program, "users", "remove", "nobody", "--json", "-c", str(node.config_path))
