@@ -38,8 +38,9 @@ Result<> write_found_record(const std::string& data_dir, const std::vector<std::
   return replace_file(data_dir + kFoundConfigName, join_texts(lines, "\n") + "\n", {0600, ::geteuid(), ::getegid()});
 }
 
+/// The data of a later release counts too, because this one must leave it unchanged.
 bool is_finalized(const std::string& data_dir) {
-  return io::read_data_level(io::store_directory(data_dir)) == kCurrentLevel;
+  return io::read_data_level(io::store_directory(data_dir)).value_or(kCurrentLevel) == kCurrentLevel;
 }
 
 /// Returns an empty string if there is no store.
