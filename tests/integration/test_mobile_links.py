@@ -89,6 +89,7 @@ def test_a_refused_sender_pauses_its_handshakes_and_delivers_after_the_repair(ne
         wait_until(lambda: attempts_without_bytes() >= 4, 60, edge.log)
         assert far.total("in") == 0  # once
         del table[key]
+        (pki.folder / "ca.crl").unlink(missing_ok=True)  # beside the CA, it needs no key
         node.write_config()
         node.restart()
         net.wait_drained(flush=False)

@@ -1,8 +1,12 @@
 """Upgrades and rollbacks with the real program of the last release, and a file that has an error of safety now."""
+import contextlib
+
 from harness import config_api, levels, previous
 from harness.appending import append, wait_lines
 from harness.fleet_verbs import run
 from harness.managed import TEMPLATE
+from harness.peer_tables import RELAY_TABLES, check_only_unlisted_nodes_wait
+from harness.shops import Shops
 from harness.unsafe_file import REPAIRED, UNSAFE, boot, confines_meters, unsafe_alarms
 from harness.waiting import wait_until
 import pytest
@@ -127,3 +131,9 @@ def test_an_upgraded_datacenter_masks_the_events_of_its_edges_and_drops_none(net
     assert wait_lines(dc, "a", 1) == ["INFO pw=***"]
     assert wait_lines(dc, "own", 1) == ["ERROR"]
     wait_until(lambda: unsafe_alarms(dc))
+
+
+@pytest.mark.parametrize("relay_table", RELAY_TABLES)
+def test_only_the_events_of_an_old_node_without_a_table_wait(net, old, relay_table):
+    with contextlib.closing(Shops(net)) as site:
+        check_only_unlisted_nodes_wait(net, site, relay_table, old)

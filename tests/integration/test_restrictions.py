@@ -2,19 +2,19 @@
 import contextlib
 import json
 import ssl
-import tomllib
 
 import pytest
 from harness import access_probes as probes
-from harness import previous, readers, senders, toml_text, transports
+from harness import senders, toml_text, transports
 from harness.access import gateway  # noqa: F401
 from harness.access_probes import Login
 from harness.access_world import USERS, hash_of, installed, must, run
 from harness.appending import alarms
 from harness.client import Closed
+from harness.peer_tables import RELAY_TABLES, check_only_unlisted_nodes_wait
 from harness.pki import Authority
-from harness.shops import RELAY, Shops, grant
-from harness.waiting import eventually, wait_until
+from harness.shops import Shops, grant
+from harness.waiting import wait_until
 
 ANN = Login("plain", "ann", "ann", "secret")
 GUESS = ANN._replace(password="guess")
@@ -187,44 +187,10 @@ def shops(net):
         yield made
 
 
-def http_input(net):
-    return [{"name": "in", "protocol": "http", "bind": f"127.0.0.1:{net.ports.take()}"}]
-
-
-def expect_lines(node, category, *expected):
-    @eventually(seconds=60)
-    def _():
-        assert sorted(readers.lines_so_far(node.events_dir, category), key=lambda line: line.split()[0]) == [
-            f"{name} {number}".encode() for name in sorted(expected) for number in range(20)]
-
-
-@pytest.mark.parametrize("release", ["this", "previous"])
-@pytest.mark.parametrize("relay_table", [[], [RELAY]], ids=["unlisted relay", "trusted relay"])
-def test_only_the_events_of_a_node_without_a_table_wait(net, program, shops, relay_table, release):
-    tables = [{"name": "shop-*", "categories": ["clicks"]}, *relay_table]
-    far = net.node("dc", receiver={"peer": tables}, routes=senders.TO_FILES, tls=shops.issue("dc")).start()
-    if release == "previous":
-        net.program = previous.LAST.program(program)
-    relay = shops.relay(far, input=http_input(net))
-    nodes = {name: net.edge(name, [to], tls=shops.issue(name), input=http_input(net)).start()
-             for name, to in (("direct", far), ("behind", relay), ("shop-1", relay))} | {"relay": relay}
-    for number in range(20):
-        for name, node in nodes.items():
-            assert senders.post(node, "/events/clicks", f"{name} {number}\n".encode()).status == 200
-        assert senders.post(nodes["shop-1"], "/events/debug", f"shop-1 {number}\n".encode()).status == 200
-    expect_lines(far, "clicks", "shop-1", *(["relay"] if relay_table else []))
-
-    @eventually(seconds=60)
-    def printed():
-        texts = {one["about"]: one["text"] for one in far.status()["alarms"] if one["code"] == "peer_without_table"}
-        assert {"certificate direct", "certificate behind"} <= set(texts) and "upstream_refuses" in alarms(nodes["direct"])
-        return [tomllib.loads(text.partition("\n")[2])["receiver"]["peer"][0] for text in texts.values()]
-    assert not readers.lines_so_far(far.events_dir, "debug"), "the table of an origin applies behind a relay"
-    grant(far, *tables, *printed, {"name": "*"})
-    expect_lines(far, "clicks", *nodes)
-    grant(far, {"name": "shop-*", "categories": ["clicks", "debug"]}, *relay_table)
-    expect_lines(far, "debug", "shop-1")
-    assert not any(node.total("dead_lettered") or node.total("dropped") for node in nodes.values())
+@pytest.mark.parametrize("relay_table", RELAY_TABLES)
+def test_only_the_events_of_a_node_without_a_table_wait(net, program, shops, relay_table):
+    """test_old_version_unsafe.py has senders of the previous release."""
+    check_only_unlisted_nodes_wait(net, shops, relay_table, program)
 
 
 def test_the_messages_of_an_unlisted_relay_wait_but_not_those_of_its_gateways(shops):

@@ -56,8 +56,10 @@ def test_each_file_of_a_node_may_have_each_encoding(gateway, tmp_path, form):  #
 @pytest.mark.parametrize("encoding", ["utf-16-le", "utf-16-be"])
 def test_utf16_without_a_mark_is_refused_but_stops_no_node_that_ran_with_it(gateway, tmp_path, encoding):  # noqa: F811
     passwords = tmp_path / "passwd"
-    passwords.write_text(f"ann:{hash_of(tmp_path, 'x', 'word')}\n", encoding)
-    node = gateway({"authn": {"password_file": passwords}}, {"allow_anonymous": False}, start=False)
+    passwords.write_text(f"ann:{hash_of(tmp_path, 'x', 'word')}\n")
+    node = gateway({"authn": {"password_file": passwords}}, {"allow_anonymous": False})
+    node.stop()
+    passwords.write_text(passwords.read_text(), encoding)
     said = run(node, "config", "check", node.config_path, code=2)
     assert f"{passwords}: the text is in UTF-16 without a byte order mark" in said
     node.config_path.write_text(node.config_path.read_text(), encoding)
