@@ -147,7 +147,8 @@ def mask_at_a_relay(tables):
 
 
 def escape_of_a_character(tables):
-    tables["route"].insert(0, {"name": "pay", "topics": ["pay"], "to": ["next"], "filter": [{"mask": r"\d+\x{20AC}"}]})
+    tables["route"].insert(0, {"name": "pay", "topics": ["pay"], "to": tables["route"][0]["to"],
+                               "filter": [{"mask": r"\d+\x{20AC}"}]})
     tables["listener"] = [{"bind": "127.0.0.1:1883"}]
 
 

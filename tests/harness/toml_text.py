@@ -1,4 +1,5 @@
 """Configuration as Python values, written as TOML."""
+import json
 import re
 
 
@@ -16,7 +17,7 @@ def value(of):
                                 if item is not None) + " }"
     if isinstance(of, (list, tuple)):
         return "[" + ", ".join(value(item) for item in of) + "]"
-    return '"' + str(of).replace("\\", "\\\\").replace('"', '\\"') + '"'
+    return json.dumps(str(of), ensure_ascii=False)
 
 
 def document(tables):
