@@ -136,7 +136,7 @@ set(PH_USES_core_filter PkgConfig::RE2)
 set(PH_USES_core_intake ph_core_filter PkgConfig::LZ4 PkgConfig::SNAPPY)
 set(PH_USES_core_security PkgConfig::IDN PkgConfig::RE2)
 set(PH_USES_core_agent PkgConfig::RE2 ph_core_filter)
-set(PH_USES_core_settings tomlplusplus::tomlplusplus PkgConfig::RE2 ph_core_security ph_core_agent ph_core_event_routes ph_core_fleet ph_core_link)  # they check parts of the file
+set(PH_USES_core_settings tomlplusplus::tomlplusplus PkgConfig::RE2 ph_core_security ph_core_agent ph_core_event_routes ph_core_fleet ph_core_link ph_core_mqtt_topics)  # they check parts of the file
 set(PH_USES_core_migrate Boost::headers ph_core_security)
 set(PH_USES_core_http_output ph_core_envelope ph_core_delivery)
 set(PH_USES_io Boost::headers leveldb::leveldb resolv PkgConfig::ZSTD PkgConfig::ZLIB ph_io_tls)

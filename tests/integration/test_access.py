@@ -17,6 +17,8 @@ from harness.client import Client, Session
 from harness.tokens import b64, es, hs, openssl, token
 from harness.waiting import eventually, patience, wait_until
 
+KEY = "0123456789abcdef"
+
 
 def test_users_of_the_file_and_of_a_mosquitto_password_file(gateway, tmp_path):
     file = passwd(tmp_path / "passwd", {"alice": "secret", "bob": "pa:ss wörd", "6carol": "geheim"})
@@ -217,8 +219,10 @@ def test_a_deny_rule_behind_a_matching_allow_rule_is_refused_or_gets_a_warning(g
     node = gateway({"authz": {"no_match": "allow"}})
     cli(node, "acl", "add", "allow", "meters/%u/#", "--action", "publish")
     assert "never applies" in cli(node, "acl", "add", "deny", "meters/m17/a", "--user", "m17", "--action", "publish", code=2)
-    for arguments, warns in {"meters/m17/a --user m17": True, "meters/m17/b": True, "meters/%u/c --user m17": True,
-                             "meters/m17/d --user m18": False, "meters/m17/e --action subscribe": False, "other": False}.items():
+    for topic in ("meters/m17/a", "meters/%u/c"):
+        assert "never applies to publishing" in cli(node, "acl", "add", "deny", topic, "--user", "m17", code=2)
+    for arguments, warns in {"meters/m17/b": True, "meters/m17/d --user m18": False, "meters/m17/e --action subscribe": False,
+                             "other": False}.items():
         done = node.command("acl", "add", "deny", *arguments.split(), "-c", node.config_path)
         assert (done.returncode, "an earlier rule still allows" in done.stderr) == (0, warns), arguments
 
@@ -483,11 +487,11 @@ def test_tokens_of_every_algorithm_let_clients_in(gateway, tmp_path):
     point = openssl("ec", "-in", str(ec), "-pubout", "-outform", "DER")[-64:]
     jwks = tmp_path / "jwks.json"
     jwks.write_text(json.dumps({"keys": [{"kty": "EC", "crv": "P-256", "kid": "e1", "use": "sig", "x": b64(point[:32]), "y": b64(point[32:])}]}))
-    node = gateway({"jwt": {"no_audience": True, "secret": "s3cret", "public_key_file": public, "jwks_file": jwks}, "authz": {"no_match": "deny"},
+    node = gateway({"jwt": {"no_audience": True, "secret": KEY, "public_key_file": public, "jwks_file": jwks}, "authz": {"no_match": "deny"},
                     "acl": [{"permission": "allow", "action": "publish", "topics": ["u/%u"]}]}, {"allow_anonymous": False})
     claims = {"username": "max", "exp": int(time.time()) + 600, "acl": {"pub": ["own/%u/#"]}}
-    good = {"HS256": token(claims, hs(b"s3cret"), "HS256"), "HS384": token(claims, hs(b"s3cret", "sha384"), "HS384"),
-            "HS512": token(claims, hs(b"s3cret", "sha512"), "HS512"), "RS256": token(claims, rs(rsa), "RS256"),
+    good = {"HS256": token(claims, hs(KEY.encode()), "HS256"), "HS384": token(claims, hs(KEY.encode(), "sha384"), "HS384"),
+            "HS512": token(claims, hs(KEY.encode(), "sha512"), "HS512"), "RS256": token(claims, rs(rsa), "RS256"),
             "ES256": token(claims, es(ec), "ES256", kid="e1")}
     for name, password in good.items():
         for topic in ("u/max", "own/max/x"):
@@ -495,17 +499,17 @@ def test_tokens_of_every_algorithm_let_clients_in(gateway, tmp_path):
             assert code == 0 and "Not authorized" not in said, (name, topic, said)
         assert "Not authorized" in pub(node, "u/other", "anything:" + password, "5")[1], name
     wrong = [token(claims, hs(b"other"), "HS256"), token(claims, es(other), "ES256"), token(claims, es(ec), "ES256", kid="e2"),
-             token({**claims, "exp": 1}, hs(b"s3cret"), "HS256"), token({**claims, "nbf": time.time() + 1000}, hs(b"s3cret"), "HS256"),
+             token({**claims, "exp": 1}, hs(KEY.encode()), "HS256"), token({**claims, "nbf": time.time() + 1000}, hs(KEY.encode()), "HS256"),
              token(claims, hs(public.read_bytes()), "HS256"), token(claims, lambda _: b"x", "none"), good["RS256"][:-4] + "AAAA",
-             token({**claims, "acl": 5}, hs(b"s3cret"), "HS256"), "no token"]
+             token({**claims, "acl": 5}, hs(KEY.encode()), "HS256"), "no token"]
     for password in wrong:
         assert refused(pub(node, "u/max", "max:" + password)), password
     assert mqtt(node, "logins_failed") == len(wrong)
 
 
 def test_a_client_is_put_out_when_its_token_ends(gateway, subscribe):
-    node = gateway({"jwt": {"secret": "k", "no_audience": True}}, {"allow_anonymous": False})
-    sub = subscribe(node, "a", user="x:" + token({"sub": "s", "exp": time.time() + 3}, hs(b"k"), "HS256"))
+    node = gateway({"jwt": {"secret": KEY, "no_audience": True}}, {"allow_anonymous": False})
+    sub = subscribe(node, "a", user="x:" + token({"sub": "s", "exp": time.time() + 3}, hs(KEY.encode()), "HS256"))
     assert "Subscribed" in sub.text()
     wait_until(lambda: mqtt(node, "logins_expired") == 1, SECONDS, sub.text)
     clients_connected(node, 0)

@@ -18,10 +18,10 @@ def login(node, password, name="c"):
 
 
 def test_tokens_of_other_applications_are_refused(gateway):  # noqa: F811
-    node = gateway({"jwt": {"secret": "k", "audience": "wiki"}}, {"allow_anonymous": False})
+    node = gateway({"jwt": {"secret": "k" * 16, "audience": "wiki"}}, {"allow_anonymous": False})
 
     def signed(**claims):
-        return token({"sub": "s", "exp": time.time() + 600, **claims}, hs(b"k"), "HS256")
+        return token({"sub": "s", "exp": time.time() + 600, **claims}, hs(b"k" * 16), "HS256")
     foreign = login(node, signed(aud="wiki", iss="us"), "foreign")
     own = login(node, signed(aud=["wiki", "mqtt"], iss="us"), "own")
     node.tables["broker"]["jwt"].update(audience="mqtt", issuer="us")

@@ -63,14 +63,6 @@ bool has_wildcard(ByteView filter) {
   return filter.find_first_of("+#") != filter.npos;
 }
 
-/// Returns the filter with + for each level that has a placeholder.
-std::string for_any_client(const TopicRule& topic) {
-  static const RE2 kLevel(R"([^/]*(%c|%u|\$\{clientid\}|\$\{username\})[^/]*)");
-  std::string out = topic.filter;
-  if (topic.placeholders) RE2::GlobalReplace(&out, kLevel, "+");
-  return out;
-}
-
 /// One topic of a rule, among the rules before it.
 class Shadow {
  public:
@@ -80,14 +72,16 @@ class Shadow {
       if (includes_clients(*other, rule)) earlier_.push_back(other);
   }
 
-  /// Returns an earlier rule with the other permission, if such rules decide all requests for the topic. Null for
-  /// `topic` stands for all topics.
-  const Rule* overruling(const TopicRule* topic) const {
+  /// Returns an earlier rule with the other permission, if such rules decide all requests of this action for the topic.
+  /// Null for `topic` stands for all topics.
+  const Rule* overruling(const TopicRule* topic, Action action) const {
     const std::optional<std::string> filter = topic ? expand(*topic, who_).filter : "#";
     if (!filter || subject_of(*filter).size() != filter->size()) return nullptr;
+    unsigned requests = requests_of(rule_, reads_);
+    if (action != rule_.action) requests &= action == Action::publish ? kPublishes : kSubscribes | kReceives;
     const Rule* found = nullptr;
     for (const Request request : {kPublishes, kSubscribes, kReceives}) {
-      if ((requests_of(rule_, reads_) & request) == 0) continue;
+      if ((requests & request) == 0) continue;
       found = first_covering(request, *filter, topic);
       // "a" and "a/+/#" together cover "a/#".
       if (const std::string parent = filter->substr(0, filter->size() - 2); !found && filter->ends_with("/#"))
@@ -95,6 +89,16 @@ class Shadow {
       if (!is_opposed(found)) return nullptr;
     }
     return found;
+  }
+
+  /// Returns true if `earlier` concerns clients or topics beyond this topic of the rule.
+  bool is_wider(const Rule& earlier, const TopicRule& topic) const {
+    if (!includes_clients(rule_, earlier) || earlier.topics.empty()) return true;
+    const std::string filter = expand(topic, who_).filter.value_or("#");
+    return std::ranges::any_of(earlier.topics, [&](const TopicRule& theirs) {
+      const std::optional<std::string> own = expand(theirs, who_).filter;
+      return own && covers(*own, filter) && !covers(filter, *own);
+    });
   }
 
  private:
@@ -147,39 +151,43 @@ std::optional<RuleFault> fault_of_names(const Policy& policy, const Rule& rule) 
   if (denies && user && user->superuser)
     return RuleFault{.message = "no rule applies to the superuser " + quoted_name(*rule.username),
                      .remedy = "make it an ordinary user, or ban it"};
+  if (denies && rule.client_id == "")
+    return RuleFault{.message = "the clientid of a rule is empty, but each client has an id",
+                     .remedy = "write the id, or remove the key"};
   if (rule.literal) return std::nullopt;
   for (const auto& [key, name] :
        {std::pair("username", user ? std::nullopt : rule.username), {"clientid", rule.client_id}}) {
     if (!name) continue;
-    if (const std::string stray = stray_character(*name); !stray.empty())
-      return RuleFault{.message = fmt::format("the {} {} of a rule has {}", key, quoted_name(*name), stray),
-                       .remedy = "remove it; if the name really has it, write `literal = true` in [[broker.acl]]"};
-    if (denies && name->contains('*'))
-      return RuleFault{.message = fmt::format("the * in the {} {} of a rule matches only a *", key, quoted_name(*name)),
-                       .remedy =
-                           "write a rule for each name; if the name really has it, write `literal = true` in "
-                           "[[broker.acl]]"};
+    const std::string otherwise = "; if the name really has it, write `literal = true` in [[broker.acl]]";
+    const auto fault = [&](const std::string& what, const std::string& remedy) {
+      return RuleFault{.message = fmt::format("the {} {} of a rule has {}", key, quoted_name(*name), what),
+                       .remedy = remedy + otherwise};
+    };
+    if (const std::string stray = stray_character(*name); !stray.empty()) return fault(stray, "remove it");
+    if (!denies) continue;
+    for (const std::string& what : {foreign_pattern(*name, false), unknown_placeholder(*name)})
+      if (!what.empty()) return fault(what, "write a rule for each name, or leave the key out for all clients");
   }
   return std::nullopt;
 }
 
-std::optional<RuleFault> fault_of_spelling(const Rule& rule, const TopicRule& topic) {
-  static const RE2 kKnown(R"(\$\{(clientid|username)\})");
-  const auto fault = [&](const std::string& why, const std::string& remedy) {
-    return RuleFault{.message = described(rule, &topic) + " " + why, .remedy = remedy};
-  };
-  const std::string otherwise = "; if the topic really has it, write `literal = true` in [[broker.acl]]";
-  if (rule.literal) return std::nullopt;
-  if (const std::string stray = stray_character(topic.filter); !stray.empty())
-    return fault("has " + stray, "remove it" + otherwise);
-  if (rule.permission == Permission::allow) return std::nullopt;  // it permits less than meant, which its author sees
-  if (topic.exact && rule.action == Action::publish && has_wildcard(topic.filter))
-    return fault("matches nothing, because no message has a wildcard in its topic", "remove \"eq \"");
-  if (!topic.exact && topic.filter.contains('*'))
-    return fault("has a *, which matches only a *", "write + for one level, or # for all further levels" + otherwise);
-  std::string rest = topic.filter;
-  RE2::GlobalReplace(&rest, kKnown, "");
-  if (rest.contains("${")) return fault("has an unknown placeholder", "write ${clientid} or ${username}" + otherwise);
+std::string must_precede(const Rule& first) {
+  return "the first match decides, so this rule must precede " +
+         described(first, first.topics.empty() ? nullptr : first.topics.data());
+}
+
+/// Returns the fault of a deny rule for all actions, one of which an earlier and wider rule allows.
+std::optional<RuleFault> fault_of_one_action(const Shadow& shadow, const Rule& rule, const TopicRule& topic) {
+  if (rule.action != Action::all) return std::nullopt;
+  for (const bool publishing : {true, false}) {
+    const Rule* const first = shadow.overruling(&topic, publishing ? Action::publish : Action::subscribe);
+    if (!first || !shadow.is_wider(*first, topic)) continue;
+    return RuleFault{.message = fmt::format("{} never applies to {}, because an earlier rule allows that",
+                                            described(rule, &topic), publishing ? "publishing" : "subscribing"),
+                     .remedy = fmt::format("{}; or give it the action {}, if only that is meant", must_precede(*first),
+                                           publishing ? "subscribe" : "publish"),
+                     .remaining = publishing ? Action::subscribe : Action::publish};
+  }
   return std::nullopt;
 }
 
@@ -193,22 +201,25 @@ void find_faults(const Policy& earlier, const Rule& rule, RulePointers later, Fo
   if (!allows || options.no_match_unchosen) shadow.emplace(earlier, rule);
   for (size_t i = 0; i < std::max<size_t>(rule.topics.size(), 1); ++i) {
     const TopicRule* const topic = rule.topics.empty() ? nullptr : &rule.topics[i];
-    const auto report = [&](RuleFault fault, const Rule* cause) {
-      if (topic) fault.topic = i;
-      found(std::move(fault), cause);
+    const auto report = [&](RuleFault each, const Rule* cause) {
+      if (topic) each.topic = i;
+      found(std::move(each), cause);
     };
-    if (auto fault = topic ? fault_of_spelling(rule, *topic) : std::nullopt) {
+    auto fault = topic ? lint_spelling(rule, *topic) : std::nullopt;
+    if (!fault && topic && !allows) fault = lint_prefix(rule, topic->filter, options.reads);
+    if (fault) {
       report(std::move(*fault), nullptr);
       continue;
     }
     if (!shadow) continue;
-    const Rule* const first = shadow->overruling(topic);
+    const Rule* const first = shadow->overruling(topic, rule.action);
     if (!allows) {
       if (first)
         report({.message = described(rule, topic) + " never applies, because an earlier rule allows all of it",
-                .remedy = "the first match decides, so this rule must precede " +
-                          described(*first, first->topics.empty() ? nullptr : first->topics.data())},
+                .remedy = must_precede(*first)},
                first);
+      else if (auto half = topic ? fault_of_one_action(*shadow, rule, *topic) : std::nullopt)
+        report(std::move(*half), nullptr);
       continue;
     }
     const auto is_denied = [&](const Rule& deny) { return is_exception(rule, topic, deny, options.reads); };
@@ -228,6 +239,13 @@ void find_faults(const Policy& earlier, const Rule& rule, RulePointers later, Fo
 
 }  // namespace
 
+std::string for_any_client(const TopicRule& topic) {
+  static const RE2 kLevel(R"([^/]*(%c|%u|\$\{clientid\}|\$\{username\})[^/]*)");
+  std::string out = topic.filter;
+  if (topic.placeholders) RE2::GlobalReplace(&out, kLevel, "+");
+  return out;
+}
+
 std::string stray_character(ByteView text) {
   // Persian words and emojis have joiners between their characters.
   static const RE2 kJoined(R"(([^\x00-\x7F])[\x{200C}\x{200D}]([^\x00-\x7F]))");
@@ -243,13 +261,80 @@ std::string stray_character(ByteView text) {
   return RE2::PartialMatch(rest, kBeside) ? "a space beside a /" : "";
 }
 
+std::string unknown_placeholder(ByteView text, std::initializer_list<ByteView> known) {
+  // Neither "{3F2504E0-4F89}" nor the escape "%C3" is one.
+  static const RE2 kPlaceholder(R"((\$\{[^/}]*\}?|\{+[A-Za-z_. -]+\}+|<[A-Za-z_]+>|(?i:[%$](?:user|client)[a-z_]*)))"
+                                R"(|(%[A-Za-z])(?:[^A-Za-z0-9]|$))");
+  if (text.find_first_of("$%{<") == text.npos) return {};
+  re2::StringPiece rest(text.data(), text.size());
+  for (std::string word, letter; RE2::FindAndConsume(&rest, kPlaceholder, &word, &letter);)
+    if (std::ranges::count(known, word + letter) == 0) return "an unknown placeholder, " + quoted_name(word + letter);
+  return {};
+}
+
+std::string foreign_pattern(ByteView text, bool stars) {
+  // Real names have some of these characters: "auth0|17", "HOST$", "[::1]", "PLANT\dan", "geo/52.5,13.4".
+  static const RE2 kPattern(R"((^[!^]|^\$all$|\[[^\]:]+\]|\(.*\|.*\)|\\[dw][+*{]|(?:^|[-_])\.[*+]|[*+]\$$))");
+  static const RE2 kList(R"([^0-9],|,[^0-9])");
+  if (text.find_first_of("*+?,!^$[(\\") == text.npos) return {};
+  const std::string whole(text);
+  if (!stars && text.contains('*')) return "a *, which matches only a *";
+  if (std::string part; RE2::PartialMatch(whole, kPattern, &part))
+    return quoted_name(part) + ", which is no pattern here";
+  if (text.contains('=')) return {};  // "CN=meter,O=plant", or "meter/?api-version=2"
+  if (text.contains('?')) return "a ?, which matches only a ?";
+  return RE2::PartialMatch(whole, kList) ? "a comma, which makes no list here" : "";
+}
+
+std::optional<RuleFault> lint_spelling(const Rule& rule, const TopicRule& topic) {
+  const auto fault = [&](const std::string& why, const std::string& remedy) {
+    return RuleFault{.message = described(rule, &topic) + " " + why, .remedy = remedy};
+  };
+  const std::string otherwise = "; if the topic really has it, write `literal = true` in [[broker.acl]]";
+  if (rule.literal) return std::nullopt;
+  if (const std::string stray = stray_character(topic.filter); !stray.empty())
+    return fault("has " + stray, "remove it" + otherwise);
+  if (rule.permission == Permission::allow) return std::nullopt;  // it permits less than meant, which its author sees
+  if (topic.exact && rule.action == Action::publish && has_wildcard(topic.filter))
+    return fault("matches nothing, because no message has a wildcard in its topic", "remove \"eq \"");
+  if (const std::string what = topic.exact ? "" : foreign_pattern(topic.filter, false); !what.empty())
+    return fault("has " + what,
+                 "write each filter by itself, with + for one level and # for all further ones" + otherwise);
+  if (const std::string what = unknown_placeholder(topic.filter, {"%c", "%u", "${clientid}", "${username}"});
+      !what.empty())
+    return fault("has " + what, "write ${clientid} or ${username}" + otherwise);
+  return std::nullopt;
+}
+
+std::optional<RuleFault> lint_prefix(const Rule& rule, ByteView filter, Reads reads) {
+  const bool denies = rule.permission == Permission::deny;
+  const bool sees_prefix = reads == Reads::both || (reads == Reads::delivery && denies);
+  const ByteView subject = subject_of(filter);
+  if (subject.size() == filter.size() || (sees_prefix && rule.action == Action::subscribe)) return std::nullopt;
+  RuleFault out{.message = quoted_name(filter) + " fits nothing, because rules see the topic behind this prefix"};
+  if (!subject.empty() && subject != "#")
+    out.remedy = "write " + quoted_name(subject) + ", which applies with and without the prefix";
+  else if (!denies)
+    out.remedy = "remove it: a topic that a client may use is also allowed with the prefix";
+  else if (filter.starts_with("$delayed/"))
+    out.remedy = "remove it; `delayed_max = 0` in [broker] forbids all delayed messages";
+  else
+    out.remedy = R"(to forbid the prefix, give the rule the action subscribe, and write `reads = "delivery"` in )"
+                 "[broker.authz]";
+  return out;
+}
+
 std::string lint_ban(const Ban& ban, const Policy& policy) {
   if (ban.by == BanBy::username && policy.user(ban.who)) return {};
   const std::string otherwise = "; if the name really has it, set `literal` (--literal)";
   if (const std::string stray = stray_character(ban.who); !stray.empty())
     return quoted_name(ban.who) + " has " + stray + "; remove it" + otherwise;
-  if ((ban.by == BanBy::client_id || ban.by == BanBy::username) && ban.who.contains('*'))
-    return fmt::format("the * in {} matches only a *; ban by {}_mask{}", quoted_name(ban.who), name(ban.by), otherwise);
+  if (ban.by == BanBy::address || ban.by == BanBy::network) return {};
+  const bool mask = ban.by == BanBy::client_id_pattern || ban.by == BanBy::username_pattern;
+  for (const std::string& what : {foreign_pattern(ban.who, mask), unknown_placeholder(ban.who)})
+    if (!what.empty())
+      return fmt::format("{} has {}; ban each name by itself, or ban by {}{} with * for any characters{}",
+                         quoted_name(ban.who), what, name(ban.by), mask ? "" : "_mask", otherwise);
   return {};
 }
 

@@ -43,7 +43,14 @@ TEST(Lint, a_rule_with_a_fault_changes_no_answer_about_a_topic) {
     }
     for (const RuleFault& fault : lint_rules(empty, rules, rules.size())) {
       PolicyData without = data;
-      without.rules.erase(without.rules.begin() + static_cast<ptrdiff_t>(fault.rule));
+      const auto rule = without.rules.begin() + static_cast<ptrdiff_t>(fault.rule);
+      if (!fault.remaining) {
+        without.rules.erase(rule);
+      } else if (rule->action = *fault.remaining; rule->action == Action::subscribe && data.reads == Reads::both) {
+        Rule receiving = *rule;
+        receiving.action = Action::receive;
+        without.rules.insert(rule, receiving);
+      }
       ASSERT_EQ(lint_world_answers(without), lint_world_answers(data)) << "round " << round << ": " << fault.message;
       ++faults;
     }
@@ -56,6 +63,19 @@ TEST(Lint, finds_stray_characters_but_accepts_inner_spaces_and_joiners) {
     EXPECT_NE(stray_character(text), "") << text;
   for (const char* text : {"", "a/b", "living room/lamp", "\u6E29\u5EA6", "\u06CC\u200C\u0631"})
     EXPECT_EQ(stray_character(text), "") << text;
+}
+
+TEST(Lint, finds_foreign_patterns_but_accepts_the_names_of_real_systems) {
+  for (const char* text : {"a,b", "m-1,m-2", "b?b", "^bob$", "s-[2-9]", "s-.*", "(a|b)", "!pay", "$all", "m\\d+"})
+    EXPECT_NE(foreign_pattern(text, true), "") << text;
+  for (const char* text :
+       {"shop.*", "auth0|17", "HOST$", "[::1]", "PLANT\\dan", "CN=a,O=b", "geo/52.5,13.4/+", "$SYS/#"})
+    EXPECT_EQ(foreign_pattern(text, true), "") << text;
+  for (const char* text :
+       {"t/%U/", "t/%u/%C", "{username}", "{{ user }}", "${username}", "$user", "<id>", "%clientid%"})
+    EXPECT_NE(unknown_placeholder(text, {"%c", "%u"}), "") << text;
+  for (const char* text : {"t/%u/%c/", "%u-%c", "%C3%A4", "{3F2504E0-4F89}", "new/{1}", "$aws/things", "50%"})
+    EXPECT_EQ(unknown_placeholder(text, {"%c", "%u"}), "") << text;
 }
 
 }  // namespace

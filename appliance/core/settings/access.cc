@@ -4,6 +4,7 @@
 #include <set>
 
 #include "base/base64.h"
+#include "core/security/lint.h"
 #include "core/security/psk.h"
 #include "core/settings/address.h"
 #include "core/settings/at.h"
@@ -100,9 +101,9 @@ const Table<Jwt>& jwt_table() {
       "broker.jwt", false,
       "Accepts JSON Web Tokens (HS256, HS384, HS512, RS256, ES256) as passwords. A client is "
       "disconnected when its token expires. The claim `acl` may contain rules for the client: "
-      "{\"pub\": [...], \"sub\": [...], \"all\": [...]} or a list of rules.",
+      "{\"pub\": [...], \"sub\": [...], \"all\": [...]}, which denies all other topics, or a list of rules.",
       {
-          text("secret", &Jwt::secret, "Secret for HS256, HS384 and HS512.")
+          text("secret", &Jwt::secret, "Secret for HS256, HS384 and HS512, of at least 16 bytes.")
               .secret()
               .like("\"correct horse battery staple\""),
           flag("secret_base64_encoded", &Jwt::secret_base64, "The secret is encoded in base64."),
@@ -245,7 +246,7 @@ const Table<AccessUser>& user_table() {
                           true}
               .secret(),
           flag("is_superuser", &AccessUser::superuser, "Allow everything without evaluating rules."),
-          flag("disabled", &AccessUser::disabled, "Refuse each login of this user."),
+          flag("disabled", &AccessUser::disabled, "Refuse each login with this user name, by any method."),
           text("clientid", &AccessUser::client_id, "Refuse the user with any other client id.").like("\"meter-17\""),
           realm_key(&AccessUser::realm),
       });
@@ -395,8 +396,8 @@ const Table<Rule>& rule_table() {
               .like("\"+#\""),
           topics_key(),
           flag("literal", &Rule::literal,
-               "Take the topics as they are written, without \"eq\" and placeholders. Topics and names may then have a "
-               "*, spaces at their ends, and invisible characters."),
+               "Take the topics as they are written, without \"eq\" and placeholders. Topics and names may then have "
+               "what looks like a pattern or a list, spaces at their ends, and invisible characters."),
           realm_key(&Rule::realm),
       });
   return table;
@@ -442,13 +443,10 @@ void check_rule(const Value& table, Rule& rule, security::Reads reads, Diagnosti
     out.error(table.place, "a rule with `action = \"receive\"` has no effect with `reads = \"subscription\"`",
               "set `reads` in [broker.authz], or write \"subscribe\"");
   const Entry* const topics = table.find("topics");
-  const bool sees_prefix =
-      reads == security::Reads::both || (reads == security::Reads::delivery && rule.permission == Permission::deny);
-  if (!topics || (sees_prefix && rule.action == security::Action::subscribe)) return;
+  if (!topics) return;
   for (const Value& item : topics->value.items)
-    if (const ByteView subject = security::subject_of(item.text); subject.size() != item.text.size())
-      out.error(item.place, "`broker.acl.topics`: " + in_quotes(item.text.substr(0, 80)) + " fits nothing",
-                "rules see the topic itself: write " + in_quotes(subject.empty() ? "#" : subject.substr(0, 80)));
+    if (auto fault = security::lint_prefix(rule, item.text, reads))
+      out.error(item.place, "`broker.acl.topics`: " + fault->message, std::move(fault->remedy));
 }
 
 void check_realms(const Value& broker, Access& access, Diagnostics& out) {

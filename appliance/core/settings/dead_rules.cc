@@ -4,11 +4,15 @@
 
 #include <algorithm>
 
+#include "base/base64.h"
 #include "base/mask.h"
 #include "core/security/lint.h"
 #include "core/settings/at.h"
+#include "core/settings/auth_methods.h"
+#include "core/settings/dead_topics.h"
 #include "core/settings/key.h"
 #include "core/settings/tree.h"
+#include "core/settings/written_secrets.h"
 
 namespace ph::settings {
 namespace {
@@ -38,6 +42,69 @@ void check_stray_characters(const Value& root, Diagnostics& out) {
       out.unsafe(string.place, fmt::format("`{}`: {} has {}", key, in_quotes(string.text.substr(0, 80)), stray),
                  "remove it; if the name really has it, put a wildcard in its place");
   });
+}
+
+/// An empty text is what a template makes of a variable that is not set. Without the key, there is no restriction.
+void check_empty_restrictions(const Value& root, Diagnostics& out) {
+  constexpr std::string_view kKeys[] = {"broker.jwt.issuer",
+                                        "broker.user.clientid",
+                                        "broker.acl.name_has",
+                                        "listener.clientid_prefix",
+                                        "listener.mountpoint",
+                                        "listener.realm",
+                                        "listener.crl",
+                                        "listener.ca",
+                                        "tls.crl"};
+  for_each_string(root, {}, [&](const std::string& key, const Value& string) {
+    if (string.text.empty() && std::ranges::count(kKeys, key) > 0)
+      out.unsafe(string.place, fmt::format("`{}` is empty, so it restricts nothing", key),
+                 "write its value, or remove the key");
+  });
+}
+
+/// With a placeholder that does not exist, all clients would share the topics that should keep them apart.
+void check_placeholders(const Value& root, Diagnostics& out) {
+  for_each_string(root, {}, [&](const std::string& key, const Value& string) {
+    if (key != "listener.mountpoint" && key != "broker.rewrite.to") return;
+    if (const std::string what = security::unknown_placeholder(string.text, {"%c", "%u"}); !what.empty())
+      out.unsafe(string.place, fmt::format("`{}` has {}, so it is the same for all clients", key, what),
+                 "write %c for the client id, or %u for the user name");
+  });
+}
+
+/// `unverified` accepts each name, but only where anonymous clients are allowed.
+void check_methods(const At& at, std::string_view key, const std::vector<AuthMethod>& methods, bool anonymous,
+                   Diagnostics& out) {
+  const auto unverified = std::ranges::find(methods, AuthMethod::unverified);
+  if (unverified == methods.end()) return;
+  const Place place = at.item(key, static_cast<size_t>(unverified - methods.begin()));
+  if (!anonymous)
+    out.unsafe(place, "\"unverified\" has no effect in a listener that refuses anonymous clients",
+               "remove it, or write `allow_anonymous = true` in the listener");
+  else if (unverified + 1 != methods.end())
+    out.unsafe(place,
+               fmt::format("\"unverified\" accepts each user name, so \"{}\" behind it protects none",
+                           kAuthMethodNames[static_cast<size_t>(unverified[1])]),
+               "move \"unverified\" to the end, or remove it");
+}
+
+void check_logins(const At& file, const Settings& settings, Diagnostics& out) {
+  const Access& access = settings.broker.access;
+  bool anonymous = settings.cluster.enabled() || settings.listeners.empty();  // other nodes have further listeners
+  for (size_t i = 0; i < settings.listeners.size(); ++i) {
+    const Listener& listener = settings.listeners[i];
+    const bool open = listener.allow_anonymous.value_or(false);
+    if (listener.authn) check_methods(file.row("listener", i), "authn", *listener.authn, open, out);
+    anonymous = anonymous || open;
+  }
+  check_methods(file.inner("broker").inner("authn"), "order", access.authn.order, anonymous, out);
+  if (!access.jwt) return;
+  const std::string& text = access.jwt->secret;
+  const WrittenSecret secret{text, file.inner("broker").inner("jwt").place("secret"), "`broker.jwt.secret`",
+                             "`secret_file`"};
+  if (!report_reference(secret, out))
+    report_short(secret, access.jwt->secret_base64 ? security::base64_decode(text).value_or("").size() : text.size(),
+                 out);
 }
 
 /// A user of the file restricts the one of a password file only if their names are equal.
@@ -89,6 +156,11 @@ void check_peer_tables(const At& receiver, const std::vector<Peer>& peers, Diagn
   for (size_t i = 0; i < peers.size(); ++i) {
     const Peer& peer = peers[i];
     const At row = receiver.row("peer", i);
+    for (const std::string& what :
+         {security::foreign_pattern(peer.name, true), security::unknown_placeholder(peer.name)})
+      if (!what.empty())
+        out.unsafe(row.place("name"), fmt::format("the peer {} has {}", in_quotes(peer.name.substr(0, 80)), what),
+                   "write a table for each name, or * for any characters");
     for (const char* key : {"categories", "topics"})
       if (const Value* list = row.value(key); list && list->is(Value::Kind::array) && list->items.empty())
         out.unsafe(list->place,
@@ -148,7 +220,11 @@ void check_client_certificates(const At& row, const Listener& listener, Diagnost
 void check_dead_rules(const Value& root, const Settings& settings, Diagnostics& out) {
   const At file{&root};
   check_stray_characters(root, out);
+  check_empty_restrictions(root, out);
+  check_placeholders(root, out);
+  check_logins(file, settings, out);
   check_acl(file.inner("broker"), settings, out);
+  check_dead_topics(file.inner("broker"), settings, out);
   if (settings.agent) check_category_tables(file.inner("agent"), "agent", settings.agent->categories, out);
   if (settings.receiver) {
     check_peer_tables(file.inner("receiver"), settings.receiver->peers, out);

@@ -6,11 +6,11 @@
 #include "codec/event/category_template.h"
 #include "core/security/address.h"
 #include "core/settings/rows.h"
+#include "core/settings/written_secrets.h"
 
 namespace ph::settings {
 namespace {
 
-constexpr size_t kSecretBytesAdvised = 16;
 // Files and revisions that were made with `config show` of release 0.2.0 have this value in each input. A node must
 // still start with them.
 constexpr Bytes kFormerRequestMax = 8_MiB;
@@ -159,6 +159,11 @@ void refuse_empty_list(const At& at, std::string_view key, Diagnostics& out) {
     out.error(list->place, "`" + std::string(key) + "` is empty", "without the key, all are permitted");
 }
 
+WrittenSecret secret_of(const InputToken& token, const At& row) {
+  return {token.secret.text, row.place("secret"), "the secret of token " + in_quotes(token.name),
+          R"({ file = "path" })"};
+}
+
 void check_input_access(const LineInput& input, const At& at, const ValueChecks& checks, Diagnostics& out) {
   if (input.proxy_protocol && input.transport == Transport::udp)
     out.error(at.place("proxy_protocol"), "`proxy_protocol` has no effect with `transport = \"udp\"`");
@@ -180,10 +185,7 @@ void check_input_access(const LineInput& input, const At& at, const ValueChecks&
     const auto same = std::ranges::find(input.tokens, token.secret, &InputToken::secret);
     if (&*same != &token && !token.secret.empty())
       out.error(row.place("secret"), "the token " + in_quotes(same->name) + " has the same secret");
-    if (token.secret.text.starts_with('/'))
-      out.unsafe(row.place("secret"),
-                 "the secret of token " + in_quotes(token.name) + " looks like a path, but is the secret itself",
-                 "for a file, write { file = \"path\" }");
+    report_reference(secret_of(token, row), out);
     refuse_empty_list(row, "categories", out);
     for (size_t m = 0; m < token.categories.size(); ++m)
       checks.mask(token.categories[m], row.item("categories", m), "input.token.categories");
@@ -192,17 +194,24 @@ void check_input_access(const LineInput& input, const At& at, const ValueChecks&
 
 void check_input_exposure(const LineInput& input, const At& at, Diagnostics& out) {
   for (size_t i = 0; i < input.tokens.size(); ++i)
-    if (const InputToken& token = input.tokens[i];
-        !token.secret.text.empty() && token.secret.text.size() < kSecretBytesAdvised)
-      out.unsafe(at.row("token", i).place("secret"),
-                 "the secret of token " + in_quotes(token.name) + " has less than 16 bytes, and can be guessed",
-                 "make one with `openssl rand -hex 32`");
+    report_short(secret_of(input.tokens[i], at.row("token", i)), input.tokens[i].secret.text.size(), out);
   if (!input.tls && !input.insecure_plain)
     out.error(at.place("bind"), "input: " + in_quotes(input.bind) + " would be used without TLS",
               "set `tls = true`, or `insecure_plain = true` here to allow it");
   if (input.protocol != InputProtocol::syslog && input.tokens.empty() && input.ca.empty() && !input.allow_anonymous)
     out.error(at.place("bind"), "input: " + in_quotes(input.bind) + " would accept lines from anyone",
               "add an [[input.token]], or set `allow_anonymous = true` here to allow it");
+}
+
+/// On a loopback address, an input without credentials is open. `config show` prints all keys, also `format`, which
+/// these protocols do not use; in such a table, `allow_anonymous = false` is only the default and nobody's choice.
+void check_local_input(const LineInput& input, const At& at, Diagnostics& out) {
+  if (input.protocol == InputProtocol::syslog || !input.tokens.empty() || !input.ca.empty()) return;
+  if (at.has("allow_anonymous") && !input.allow_anonymous && !at.has("format"))
+    out.unsafe(
+        at.place("allow_anonymous"),
+        "`allow_anonymous = false` has no effect, because input " + in_quotes(input.name) + " has no credentials",
+        "add an [[input.token]], or remove the key");
 }
 
 void complete_input(LineInput& input, const At& at, Diagnostics& out) {
@@ -254,7 +263,10 @@ void check_inputs(Settings& settings, const At& root, const ValueChecks& checks,
       out.error(at.place("bind"), "`input.bind`: " + address.error());
       continue;
     }
-    if (!address->is_loopback()) check_input_exposure(input, at, out);
+    if (address->is_loopback())
+      check_local_input(input, at, out);
+    else
+      check_input_exposure(input, at, out);
     if (address->port == 0) continue;
     if (input.transport != Transport::udp) checks.tcp_port(*address, at.place("bind"));
     if (input.transport == Transport::tcp) continue;

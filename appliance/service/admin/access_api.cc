@@ -249,7 +249,7 @@ void AccessApi::add_ban_routes(http::Router& router) {
   const Properties row = fields_of(kBanColumns);
   Properties body = listing(row, {"as", "who", "by", "reason", "at", "until"});
   body.push_back(
-      {"literal", "optional boolean", "`who` really has a *, a space at its end, or an invisible character."});
+      {"literal", "optional boolean", "`who` really has what looks like a pattern, a list or a stray character."});
   router.get(bans, [this](const ExchangePtr& e) { list_bans(e); },
              {.summary = "Lists bans.",
               .query = rows_query({{"clientid", "string", "Only the ban of this client id."},
