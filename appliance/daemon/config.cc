@@ -142,7 +142,8 @@ void NodeConfig::add_alarms(std::vector<admin::Alarm>& to) const {
                       ". Until then, any other edit of the file is refused, and can prevent the next start"});
   }
   for (const auto& [id, text] : node_.assembly().access().store().dead_rules())
-    to.push_back({"configuration_unsafe", fmt::format("rule {} of `posthouse acl list`", id), text});
+    to.push_back({"configuration_unsafe",
+                  id == 0 ? "[[broker.acl]]" : fmt::format("rule {} of `posthouse acl list`", id), text});
 }
 
 Result<NodeConfig::Checked> NodeConfig::prepare(const Step& step) const {

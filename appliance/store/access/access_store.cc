@@ -134,12 +134,29 @@ size_t AccessStore::changes_max() const {
 
 // --- users
 
+Result<> AccessStore::check_superuser(const std::string& name, const security::User& user) const {
+  if (const security::User* const present = policy_->user(name); !user.superuser || (present && present->superuser))
+    return {};
+  const auto denies = [&](const security::Rule& rule) {
+    return rule.permission == security::Permission::deny && rule.username == name;
+  };
+  const auto refuse = [&](const std::string& rule) {
+    return fail(errors::invalid, "no rule applies to a superuser, so " + rule + " that denies something to " + name +
+                                     " would have no effect; remove that rule first, or make an ordinary user");
+  };
+  if (std::ranges::any_of(configured_.rules, denies)) return refuse("the [[broker.acl]]");
+  for (const auto& [id, rule] : rules_)
+    if (denies(rule)) return refuse("the rule " + std::to_string(id));
+  return {};
+}
+
 void AccessStore::add_user(std::string name, const security::User& user, Done done) {
   if (!security::username_valid(name)) return done(fail(errors::invalid, "no valid user name"));
   // Two names that look alike must not be two users, and SCRAM would find one of them only.
   if (const auto prepared = security::saslprep(name); !prepared || *prepared != name)
     return done(fail(errors::invalid, "the user name is not in the form of RFC 4013: " +
                                           (prepared ? "write \"" + *prepared + "\"" : prepared.error().detail)));
+  if (auto checked = check_superuser(name, user); !checked) return done(std::move(checked));
   auto plan = [this, name = std::move(name), record = encode(user)]() -> Result<Transaction> {
     if (users_.contains(name)) return fail(errors::exists, "user " + name);
     if (users_.size() >= security::kUsersMax) return fail(errors::full, "too many users");
@@ -161,6 +178,7 @@ void AccessStore::replace_user(const std::string& name, const std::optional<std:
 }
 
 void AccessStore::change_user(const std::string& name, const security::User& user, Done done) {
+  if (auto checked = check_superuser(name, user); !checked) return done(std::move(checked));
   replace_user(name, encode(user), std::move(done));
 }
 
@@ -172,6 +190,7 @@ void AccessStore::import_users(security::Users users, Done done) {
   size_t total = users_.size();
   for (const auto& [name, user] : users) {
     if (!security::username_valid(name)) return done(fail(errors::invalid, "no valid user name"));
+    if (auto checked = check_superuser(name, user); !checked) return done(std::move(checked));
     if (!users_.contains(name)) ++total;
   }
   if (total > security::kUsersMax) return done(fail(errors::full, "too many users"));
@@ -224,6 +243,11 @@ const std::map<uint64_t, std::string>& AccessStore::dead_rules() {
   constexpr size_t kFaultsMax = 1000, kShownMax = 10;
   if (dead_rules_) return *dead_rules_;
   dead_rules_.emplace();
+  for (const security::Rule& rule : configured_.rules)
+    if (const auto user = users_.find(rule.username.value_or(""));
+        rule.permission == security::Permission::deny && user != users_.end() && user->second.superuser)
+      dead_rules_->emplace(0, "no rule applies to the superuser " + user->first +
+                                  "; run `posthouse users passwd --no-superuser` for it, or ban it");
   if (rules_.empty()) return *dead_rules_;
   std::vector<const security::Rule*> all;
   std::vector<uint64_t> ids;

@@ -46,7 +46,8 @@ class AccessStore {
   /// Replaces the users and rules of the configuration and calls `changed`.
   void configure(security::PolicyData configured);
 
-  /// All changes can fail with the errors above and those of the tables.
+  /// All changes can fail with the errors above and those of the tables. A user that a deny rule names cannot become a
+  /// superuser.
   void add_user(std::string name, const security::User& user, Done done);
   void change_user(const std::string& name, const security::User& user, Done done);
   /// Refuses if the configuration has an enabled user of this name, whose password would take over.
@@ -67,7 +68,8 @@ class AccessStore {
   const Bans& bans() const { return bans_; }
   const security::Policy& policy() const { return *policy_; }
   /// Returns the first added rules without effect, by id. add_rule() refuses such rules, but an earlier release or a
-  /// later change of the configuration can cause them.
+  /// later change of the configuration can cause them. The id 0 stands for a rule of the configuration that denies
+  /// something to an added superuser, which the check of the file cannot know.
   const std::map<uint64_t, std::string>& dead_rules();
   uint64_t unreadable() const { return unreadable_; }
 
@@ -76,6 +78,7 @@ class AccessStore {
   void apply(const std::string& key);
   void rebuild();
   size_t changes_max() const;
+  Result<> check_superuser(const std::string& name, const security::User& user) const;
   void replace_user(const std::string& name, const std::optional<std::string>& record, Done done);
   void import_rest(security::Users users, size_t imported, Done done);
   void remove_expired_bans();
