@@ -90,6 +90,23 @@ std::optional<std::string> overruled_topic(std::string_view document, const std:
   return std::nullopt;
 }
 
+uint64_t last_rule_id(std::string_view document) {
+  uint64_t out = 0;
+  for_each_object(parse_object_or_empty(document), "data",
+                  [&](const boost::json::object& row) { out = std::max<uint64_t>(out, number_field(row, "id")); });
+  return out;
+}
+
+/// Removes the last rule first, so that no allow rule outlasts the deny rule before it.
+void take_back_rules(NodeOptions options, std::vector<uint64_t> ids) {
+  options.json = false;  // the refusal is the one document of the command
+  for (int code = kDone; !ids.empty(); ids.pop_back())
+    if (!ask_node(options, {"DELETE", fmt::format("{}/{}", admin::kRulesPath, ids.back())}, code))
+      return fmt::print(stderr, "posthouse: the rules {} to {} of the import remain; see `posthouse acl list`\n",
+                        ids.front(), ids.back());
+  fmt::print(stderr, "posthouse: no rule was imported\n");
+}
+
 /// Sends requests of a size that the API takes. Each is all or none. Returns the exit code.
 int store_users(const NodeOptions& options, std::vector<security::ImportedUser> users) {
   size_t imported = 0, bytes = 0;
@@ -182,8 +199,8 @@ int append_rule(const NodeOptions& options, const security::Rule& rule) {
   return print_done(options, *answer, "added rule " + admin::new_rule_id(*answer));
 }
 
-/// Adds the rules one after the other. A deny rule precedes the rules that it limits, so an interruption widens
-/// nothing.
+/// Adds the rules one after the other, because a cluster limits the size of a change, and takes them back if one is
+/// refused. A deny rule precedes the rules that it limits, so an interruption widens nothing.
 int import_rules(const NodeOptions& options, const std::string& file) {
   const auto text = io::read_text(file);
   if (!text) return report_error(kInvalid, text.error());
@@ -201,15 +218,19 @@ int import_rules(const NodeOptions& options, const std::string& file) {
                                             "` would have no effect, because a present rule allows this topic; "
                                             "remove that rule first (`posthouse acl list`)"});
   for (const std::string& note : converted.notes) fmt::print(stderr, "# Mosquitto: {}\n", printable(note));
-  size_t imported = 0;
+  const uint64_t last_before = last_rule_id(*before);
+  std::vector<uint64_t> added;
   for (const security::Rule& rule : converted.rules) {
-    if (!ask_node(options, {"POST", std::string(admin::kRulesPath), admin::rule_json(rule)}, code)) {
-      if (imported)
-        fmt::print(stderr, "posthouse: imported {} of {} before\n", imported, counted(converted.rules.size(), "rule"));
+    const auto answer = ask_node(options, {"POST", std::string(admin::kRulesPath), admin::rule_json(rule)}, code);
+    if (!answer) {
+      take_back_rules(options, std::move(added));
       return code;
     }
-    ++imported;
+    // A cluster answers a repeated rule with the id of the present one.
+    const uint64_t id = number_field(parse_object_or_empty(*answer), "id");
+    if (id > (added.empty() ? last_before : added.back())) added.push_back(id);
   }
+  const size_t imported = converted.rules.size();
   return print_done(options, fmt::format(R"({{"imported":{}}})", imported), "imported " + counted(imported, "rule"));
 }
 

@@ -5,6 +5,7 @@ import time
 
 from harness import tokens
 from harness.access import gateway, pub, refused  # noqa: F401
+from harness.access_world import must, run
 from harness.toml_text import document
 from harness.waiting import patience, wait_until
 import pytest
@@ -78,6 +79,27 @@ def check(program, tables):
     (rules(deny(username="guest-*")), "matches only a *"),
     (rules(deny("${user}/#")), "unknown placeholder"),
     (rules(deny("eq a/#", action="publish")), "matches nothing"),
+    (rules(deny("m/%U/key")), "unknown placeholder"),
+    (rules(deny("m/{username}/key")), "unknown placeholder"),
+    (rules(deny("a/key,b/key")), "makes no list"),
+    (rules(deny(username="ann,bob")), "makes no list"),
+    (rules(deny("a", username="$all")), "no pattern here"),
+    (rules(deny("a", clientid="")), "is empty"),
+    (rules(deny("$delayed/#")), "`delayed_max = 0`"),
+    (closed(allow("a/#", action="subscribe"), deny("a/secret")), "never applies to subscribing"),
+    ({**rules(deny("site/secret")), **listener(tls=False, mountpoint="site/")}, "without the mountpoint"),
+    (broker(acl=[deny("old/key")], rewrite=[{"from": "old/+", "to": "new/{1}"}]), 'write "new/key"'),
+    (listener(tls=False, mountpoint="tenants/${username}/"), "the same for all clients"),
+    (listener(tls=False, mountpoint=""), "restricts nothing"),
+    (listener(tls=False, allow_anonymous=True, authn=["unverified", "users"]), "protects none"),
+    (listener(tls=False, authn=["unverified"]), "refuses anonymous clients"),
+    (broker(jwt={"secret": SECRET, "audience": "mqtt", "issuer": ""}), "restricts nothing"),
+    (broker(jwt={"secret": "${MQTT_TOKEN_SECRET}", "audience": "mqtt"}), "looks like a variable"),
+    (broker(jwt={"secret": "/etc/posthouse/jwt.secret", "audience": "mqtt"}), "looks like a path"),
+    (broker(jwt={"secret": "changeme", "audience": "mqtt"}), "can be guessed"),
+    (receiver(peer=[{"name": "shop-[2-9]", "categories": ["clicks"]}]), "no pattern here"),
+    ({**receiver(), "input": [{"name": "in", "protocol": "http", "bind": "127.0.0.1:8080", "allow_anonymous": False}]},
+     "has no credentials"),
     (broker(authz={"reads": "delivery"}, realm=[{"name": "guests", "no_match": "deny"}]), "apply to no listener"),
     (receiver(peer=[{"name": "shop-*"}, {"name": "shop-*", "categories": ["clicks"]}]), "put its keys into the table at line"),
     (receiver(peer=[{"name": "*"}, {"name": "shop-1", "topics": ["a"]}]), "or move it before"),
@@ -113,7 +135,11 @@ def test_the_check_refuses(program, tables, error):
     rules(allow("meters/%u/#"), deny()),
     closed(deny("a/secret"), allow("a/#"), deny("a/secret")),
     closed(allow("a/#", username="ann"), deny("a/secret")),
-    closed(allow("a/#", action="subscribe"), deny("a/secret")),
+    closed(allow("a/#", action="subscribe"), deny("a/#")),
+    closed(deny("geo/52.5,13.4/#", username="auth0|17"), deny(username="CN=meter,O=plant"), allow("#")),
+    broker(acl=[deny("new/key")], rewrite=[{"from": "old/+", "to": "new/{1}"}]),
+    listener(tls=False, mountpoint="tenants/%u/", allow_anonymous=True, authn=["users", "unverified"]),
+    http_input("/K8fQ2mZr7Xw0vB5nT1yL9aHc3sJd6Ge"),
     closed(allow("eq #", action="subscribe"), deny("secret/#")),
     closed(allow("#", username="ann"), deny(username="ann")),
     closed(deny(username="bob"), allow("b/#", username="bob")),
@@ -132,23 +158,31 @@ def test_the_check_accepts(program, tables):
 
 
 def test_commands_refuse_rules_and_bans_without_effect(gateway):  # noqa: F811
-    node = gateway({"acl": [allow("open/#"), deny("#")]})
-
-    def run(*words):
-        return subprocess.run([node.program, *words, "-c", node.config_path], capture_output=True, text=True, input="secret\n")
-    assert run("users", "add", "root", "--stdin", "--superuser").returncode == 0
+    node = gateway({"acl": [deny("a", username="guest"), allow("open/#"), deny("#")]})
+    must(node, "users", "add", "root", "--stdin", "--superuser", text="secret\n")
     for words, error in [(["acl", "add", "allow", "--action", "subscribe", "meters/%u/#"], "changes no decision"),
                          (["acl", "add", "deny", "open/secret"], "never applies"),
                          (["acl", "add", "deny", "a", "--user", "bob "], "a space at its end"),
                          (["acl", "add", "allow", "$SYS/#", "--user", ""], "is empty"),
                          (["acl", "add", "deny", "a", "--user", "root"], "superuser"),
+                         (["users", "add", "guest", "--stdin", "--superuser"], "would have no effect"),
+                         (["ban", "add", "user", "ann,bob"], "makes no list"),
+                         (["ban", "add", "user", "^bob$"], "no pattern here"),
                          (["ban", "add", "client", "meter-17 "], "a space at its end"),
                          (["ban", "add", "user", "\ufeffbob"], "an invisible character"),
                          (["ban", "add", "client", "meter-*"], "ban by clientid_mask")]:
-        done = run(*words)
+        done = run(node, *words, text="secret\n")
         assert done.returncode != 0 and error in done.stderr, (words, done)
-    assert run("ban", "add", "client", "meter-17 ", "--literal").returncode == 0
+    must(node, "ban", "add", "client", "meter-17 ", "--literal")
     assert refused(pub(node, "open/a", None, "311", 1, "m", "-i", "meter-17 "))
+
+
+def test_an_import_with_a_refused_rule_adds_none(gateway):  # noqa: F811
+    node = gateway({"authz": {"no_match": "deny"}})
+    before = must(node, "acl", "list")
+    done = run(node, "acl", "import", "-", text="user ann\ntopic read a\nuser bob\ntopic deny secret/*\n")
+    assert done.returncode != 0 and "no rule was imported" in done.stderr, done
+    assert must(node, "acl", "list") == before
 
 
 @pytest.mark.parametrize("keys, accepted", [({"audience": "mqtt"}, "mqtt"), ({"no_audience": True}, None)])
