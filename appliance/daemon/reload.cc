@@ -1,6 +1,7 @@
 // Certificates, keys and other files of the configuration, and their reload.
 #include <fmt/core.h>
 
+#include <set>
 #include <span>
 #include <utility>
 
@@ -16,6 +17,26 @@ namespace {
 
 using FleetTrustPtr = std::shared_ptr<io::FleetTrust>;
 
+/// What all contexts of a node share.
+struct NodeTrust {
+  FleetTrustPtr fleet;
+  std::shared_ptr<const std::vector<io::KnownList>> lists;
+};
+
+NodeTrust read_trust(const settings::Settings& from, const FleetTrustPtr& fleet, const TlsContexts& in_use) {
+  std::set<std::string> authorities, named;
+  const auto add = [&](const std::string& ca, const std::string& crl) {
+    if (!ca.empty() && ca != settings::kSystemAuthorities) authorities.insert(ca);
+    if (!crl.empty()) named.insert(crl);
+  };
+  if (from.tls) add(from.tls->ca, from.tls->crl);
+  for (const settings::Listener& listener : from.listeners) add(listener.ca, listener.crl);
+  for (const settings::LineInput& input : from.inputs) add(input.ca, {});
+  for (const settings::Upstream& upstream : from.upstreams) add(upstream.login.ca, {});
+  return {fleet, std::make_shared<const std::vector<io::KnownList>>(
+                     io::known_lists(authorities, named, *known_lists_of(in_use)))};
+}
+
 io::PeerCertificate peer_certificate(settings::ClientCertificate from) {
   switch (from) {
     case settings::ClientCertificate::none:
@@ -28,7 +49,7 @@ io::PeerCertificate peer_certificate(settings::ClientCertificate from) {
   return io::PeerCertificate::required;
 }
 
-io::TlsOptions tls_options(const settings::Tls& from, const FleetTrustPtr& fleet) {
+io::TlsOptions tls_options(const settings::Tls& from, const NodeTrust& trust) {
   return {.ca_file = from.ca,
           .certificate_file = from.cert,
           .key_file = from.key,
@@ -36,17 +57,18 @@ io::TlsOptions tls_options(const settings::Tls& from, const FleetTrustPtr& fleet
           .clock_floor = from.clock == settings::TlsClock::floor,
           .resumes = true,
           .strict = true,
-          .fleet = fleet};
+          .fleet = trust.fleet,
+          .known_lists = trust.lists};
 }
 
 /// The files of a listener replace those of [tls], except that both revocation lists apply.
-Result<> add_listener(const settings::Listener& listener, const settings::Settings& from, const FleetTrustPtr& fleet,
+Result<> add_listener(const settings::Listener& listener, const settings::Settings& from, const NodeTrust& trust,
                       TlsContexts& to) {
   if (!listener.tls && !listener.psk) return {};
-  io::TlsOptions options{.fleet = fleet};
+  io::TlsOptions options{.fleet = trust.fleet, .known_lists = trust.lists};
   options.peer = io::PeerCertificate::none;
   if (listener.tls) {
-    if (from.tls) options = tls_options(*from.tls, fleet);
+    if (from.tls) options = tls_options(*from.tls, trust);
     if (!listener.ca.empty()) options.ca_file = listener.ca;
     if (!listener.cert.empty())
       std::tie(options.certificate_file, options.key_file) = std::tie(listener.cert, listener.key);
@@ -65,10 +87,11 @@ Result<> add_listener(const settings::Listener& listener, const settings::Settin
   return {};
 }
 
-Result<> add_input(const settings::LineInput& input, const settings::Settings& from, const FleetTrustPtr& fleet,
+Result<> add_input(const settings::LineInput& input, const settings::Settings& from, const NodeTrust& trust,
                    TlsContexts& to) {
   if (!input.tls) return {};
-  io::TlsOptions options = from.tls ? tls_options(*from.tls, fleet) : io::TlsOptions{.fleet = fleet};
+  io::TlsOptions options =
+      from.tls ? tls_options(*from.tls, trust) : io::TlsOptions{.fleet = trust.fleet, .known_lists = trust.lists};
   if (!input.cert.empty()) std::tie(options.certificate_file, options.key_file) = std::tie(input.cert, input.key);
   if (!input.ca.empty()) options.ca_file = input.ca;
   options.peer = input.ca.empty() ? io::PeerCertificate::none : io::PeerCertificate::required;
@@ -103,7 +126,7 @@ Result<> add_server(const std::optional<settings::HttpServer>& server, TlsUse::B
   return {};
 }
 
-Result<> add_upstream(const settings::Upstream& upstream, TlsContexts& to) {
+Result<> add_upstream(const settings::Upstream& upstream, const NodeTrust& trust, TlsContexts& to) {
   if (!settings::has_servers(upstream.protocol) || !upstream.tls.value_or(false)) return {};
   const settings::ServerLogin& login = upstream.login;
   const TlsUse use{.by = TlsUse::By::upstream, .name = upstream.name};
@@ -111,7 +134,8 @@ Result<> add_upstream(const settings::Upstream& upstream, TlsContexts& to) {
                                           .certificate_file = login.cert,
                                           .key_file = login.key,
                                           .ca_may_have_others = login.ca == settings::kSystemAuthorities,
-                                          .alpn = upstream.mqtt.alpn}));
+                                          .alpn = upstream.mqtt.alpn,
+                                          .known_lists = trust.lists}));
   return {};
 }
 
@@ -126,14 +150,15 @@ Result<> add_etcd(const settings::ClusterStore& store, TlsContexts& to) {
 }
 
 /// Only the receiver of links trusts the issuers, so their certificates open no listener, upstream or cluster.
-Result<> add_fleet(const settings::Settings& from, const FleetTrustPtr& fleet, TlsContexts& to) {
+Result<> add_fleet(const settings::Settings& from, const NodeTrust& trust, TlsContexts& to) {
   PH_TRY(io::read_issuer(from.fleet));
   io::TlsOptions anonymous{.ca_file = from.tls->ca,
                            .crl_file = from.tls->crl,
                            .clock_floor = from.tls->clock == settings::TlsClock::floor,
                            .strict = true,
                            .ignores_start = true,
-                           .fleet = fleet};
+                           .fleet = trust.fleet,
+                           .known_lists = trust.lists};
   if (from.fleet.enrols) {
     PH_TRY(prepare_gateway_files(from));
     PH_ASSIGN(to[{.by = TlsUse::By::enrolment}], io::make_tls_client(anonymous));
@@ -143,7 +168,7 @@ Result<> add_fleet(const settings::Settings& from, const FleetTrustPtr& fleet, T
     PH_ASSIGN(to[{.by = TlsUse::By::time}], io::make_tls_client(anonymous));
   }
   if (from.fleet.issuers.empty()) return {};
-  io::TlsOptions options = tls_options(*from.tls, fleet);
+  io::TlsOptions options = tls_options(*from.tls, trust);
   options.issuers = io::from_base64(from.fleet.issuers);
   options.peer = io::PeerCertificate::optional;
   PH_ASSIGN(to[{.by = TlsUse::By::receiver}], io::make_tls_server(options));
@@ -168,23 +193,30 @@ void after_posted_tasks(std::span<const std::unique_ptr<io::IoLoop>> others, por
 
 }  // namespace
 
-Result<TlsContexts> read_tls(const settings::Settings& from, const FleetTrustPtr& fleet) {
+std::shared_ptr<const std::vector<io::KnownList>> known_lists_of(const TlsContexts& contexts) {
+  for (const auto& [use, context] : contexts)
+    if (auto lists = context->options().known_lists) return lists;
+  return std::make_shared<const std::vector<io::KnownList>>();
+}
+
+Result<TlsContexts> read_tls(const settings::Settings& from, const FleetTrustPtr& fleet, const TlsContexts& in_use) {
+  const NodeTrust trust = read_trust(from, fleet, in_use);
   TlsContexts out;
   if (from.tls) {
-    PH_TRY(add_fleet(from, fleet, out));
-    PH_ASSIGN(out[{}], port::TlsContext::load(tls_options(*from.tls, fleet)));
+    PH_TRY(add_fleet(from, trust, out));
+    PH_ASSIGN(out[{}], port::TlsContext::load(tls_options(*from.tls, trust)));
   }
-  for (const settings::Listener& listener : from.listeners) PH_TRY(add_listener(listener, from, fleet, out));
+  for (const settings::Listener& listener : from.listeners) PH_TRY(add_listener(listener, from, trust, out));
   if (from.tls && from.api.tls.value_or(false)) {
-    io::TlsOptions options = tls_options(*from.tls, fleet);
+    io::TlsOptions options = tls_options(*from.tls, trust);
     options.peer = io::PeerCertificate::none;
     PH_ASSIGN(out[{.by = TlsUse::By::api}], io::make_tls_server(options));
   }
   PH_TRY(add_server(from.broker.access.http, TlsUse::By::authentication_server, out));
   PH_TRY(add_server(from.broker.access.http_authz, TlsUse::By::authorization_server, out));
   if (const auto& jwt = from.broker.access.jwt) PH_TRY(add_server(jwt->key_set, TlsUse::By::key_set, out));
-  for (const settings::Upstream& upstream : from.upstreams) PH_TRY(add_upstream(upstream, out));
-  for (const settings::LineInput& input : from.inputs) PH_TRY(add_input(input, from, fleet, out));
+  for (const settings::Upstream& upstream : from.upstreams) PH_TRY(add_upstream(upstream, trust, out));
+  for (const settings::LineInput& input : from.inputs) PH_TRY(add_input(input, from, trust, out));
   PH_TRY(add_etcd(from.cluster.store, out));
   return out;
 }
@@ -216,7 +248,7 @@ Result<> Daemon::reload(settings::Settings fresh, std::string queue_decisions) {
   settings::keep_fixed(*settings_, fresh);
   fresh.api.socket = io::api_socket_to_serve(fresh);
   const auto next = std::make_shared<const settings::Settings>(std::move(fresh));
-  PH_ASSIGN(const TlsContexts read, read_tls(*next, fleet_trust_));
+  PH_ASSIGN(const TlsContexts read, read_tls(*next, fleet_trust_, tls_));
   for (const auto& [use, context] : read)
     if (const auto faults = context->unreadable_lists(); !faults.empty())
       return fail(io::tls_errors::bad_file, faults.front());  // the revocations in use would end

@@ -2,6 +2,7 @@
 
 #include <fmt/core.h>
 
+#include "base/counted.h"
 #include "base/printable.h"
 #include "service/admin/access_api.h"
 
@@ -12,6 +13,12 @@ void add_trust_alarms(const FleetParts& parts, std::vector<admin::Alarm>& to) {
   const table::TableStore& tables = parts.assembly.storage().tables();
   const bool gets_revocations = parts.in_use().fleet.manager || !parts.in_use().fleet.upstream.empty() ||
                                 (tables.shared() && !tables.scan(fleet::kEnrolmentPrefix).empty());
+  const auto lists = known_lists_of(parts.tls);
+  for (const io::KnownList& list : *lists)
+    if (list.lost)
+      to.push_back({"revocation_list_lost", list.file,
+                    fmt::format("the file no longer revokes {}, which the node refuses only until its next start",
+                                counted(list.serials.size(), "certificate"))});
   for (const auto& [use, context] : parts.tls) {
     for (const io::ExpiringAuthority& one : context->expiring_authorities(now))
       to.push_back({"authority_expires", "authority " + printable(one.name),

@@ -7,6 +7,7 @@
 #include <string>
 
 #include "core/settings/settings.h"
+#include "io/tls/revocation_order.h"
 #include "io/tls/tls.h"
 
 namespace ph {
@@ -34,7 +35,11 @@ struct TlsUse {
   auto operator<=>(const TlsUse&) const = default;
 };
 using TlsContexts = std::map<TlsUse, std::shared_ptr<port::TlsContext>>;
-/// Reads the certificates and keys that the settings name. Errors: tls.*, security.*, file.*
-Result<TlsContexts> read_tls(const settings::Settings& from, const std::shared_ptr<io::FleetTrust>& fleet = nullptr);
+/// Reads the certificates and keys that the settings name. The revocations of `in_use` stay in force.
+/// Errors: tls.*, security.*, file.*
+Result<TlsContexts> read_tls(const settings::Settings& from, const std::shared_ptr<io::FleetTrust>& fleet = nullptr,
+                             const TlsContexts& in_use = {});
+/// Returns the revocation lists that the contexts share; never null.
+std::shared_ptr<const std::vector<io::KnownList>> known_lists_of(const TlsContexts& contexts);
 
 }  // namespace ph

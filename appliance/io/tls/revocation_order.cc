@@ -28,7 +28,49 @@ std::map<std::string, RevokedSerials> revoked_by_issuer(const std::string& file)
   return out;
 }
 
+using AuthorityKeys = std::set<std::pair<std::string, std::string>>;  // subject and public key
+
+void add_known(const std::string& file, bool beside, const AuthorityKeys& authorities, std::vector<KnownList>& to) {
+  mbed::RevocationLists lists;
+  if (!read_revocation_lists(file, lists)) return;
+  for (const mbedtls_x509_crl* list = lists.get(); list && list->raw.p; list = list->next)
+    for (const auto& [subject, key] : authorities) {
+      if (subject != mbed::view(list->issuer_raw)) continue;
+      to.push_back({file, beside, subject, key, mbed::to_seconds(list->this_update), {}});
+      for (const mbedtls_x509_crl_entry* entry = &list->entry; entry && entry->serial.len > 0; entry = entry->next)
+        to.back().serials.emplace(mbed::view(entry->serial));
+    }
+}
+
 }  // namespace
+
+std::vector<KnownList> known_lists(const std::set<std::string>& ca_files, const std::set<std::string>& named_files,
+                                   const std::vector<KnownList>& before) {
+  std::vector<KnownList> out;
+  AuthorityKeys trusted;
+  for (const std::string& ca_file : ca_files) {
+    mbed::Certificates all;
+    if (!read_certificates(ca_file, all)) continue;
+    AuthorityKeys own;
+    for (const mbedtls_x509_crt* one = all.get(); one && one->raw.p; one = one->next)
+      own.emplace(mbed::view(one->subject_raw), mbed::view(one->pk_raw));
+    for (const std::string& file : lists_beside(ca_file)) add_known(file, true, own, out);
+    trusted.merge(own);
+  }
+  for (const std::string& file : named_files) add_known(file, false, trusted, out);
+  for (KnownList former : before) {
+    if (!trusted.contains({former.issuer, former.key}) || (!former.beside && !named_files.contains(former.file)))
+      continue;
+    for (const KnownList& now : out)
+      if (now.issuer == former.issuer && now.key == former.key)
+        std::erase_if(former.serials, [&](const std::string& serial) {
+          return (!now.lost && now.dated > former.dated) || now.serials.contains(serial);
+        });
+    former.lost = true;
+    if (!former.serials.empty()) out.push_back(std::move(former));
+  }
+  return out;
+}
 
 std::set<std::string> authority_names(const std::string& file) {
   std::set<std::string> out;

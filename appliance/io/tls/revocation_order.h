@@ -1,6 +1,7 @@
 // Finds the files with revocation lists, and compares two versions, so that an old copy does not replace a newer one.
 #pragma once
 
+#include <chrono>
 #include <set>
 #include <string>
 #include <vector>
@@ -15,6 +16,22 @@ std::set<std::string> authority_names(const std::string& file);
 std::vector<std::string> lists_beside(const std::string& ca_file);
 /// Returns why an existing file cannot be read as revocation lists; empty if it can, or is missing.
 std::string list_fault(const std::string& file);
+
+/// What one file revokes for one trusted authority.
+struct KnownList {
+  std::string file;
+  bool beside = false;      // it applies wherever the authority is trusted; otherwise, where a setting names it
+  std::string issuer, key;  // of the authority, encoded
+  std::chrono::sys_seconds dated{};
+  std::set<std::string> serials;  // encoded
+  bool lost = false;              // the file does not have them any more
+};
+
+/// Returns the lists beside the CA files and those in `named_files`, and as lost what only `before` revokes. If a file
+/// is deleted or overwritten by mistake, a reload would admit the revoked certificates otherwise. A revocation ends
+/// with a later list of its authority, with the trust in that authority, or with the setting that names its file.
+std::vector<KnownList> known_lists(const std::set<std::string>& ca_files, const std::set<std::string>& named_files,
+                                   const std::vector<KnownList>& before);
 
 struct ForgottenRevocations {
   std::vector<std::string> serials;

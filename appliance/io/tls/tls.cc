@@ -39,12 +39,20 @@ bool is_root(const mbedtls_x509_crt& certificate) {
 }
 
 /// A renewed certificate of an authority has the same hash.
+uint64_t anchor_hash(ByteView subject, ByteView key) {
+  return fnv1a(key, fnv1a(subject));
+}
+
 uint64_t anchor_hash(const mbedtls_x509_crt& authority) {
-  return fnv1a(mbed::view(authority.pk_raw), fnv1a(mbed::view(authority.subject_raw)));
+  return anchor_hash(mbed::view(authority.subject_raw), mbed::view(authority.pk_raw));
+}
+
+uint64_t serial_hash(ByteView issuer, ByteView serial) {
+  return fnv1a(serial, fnv1a(issuer));
 }
 
 uint64_t serial_hash(const mbedtls_x509_buf& issuer, const mbedtls_x509_buf& serial) {
-  return fnv1a(mbed::view(serial), fnv1a(mbed::view(issuer)));
+  return serial_hash(mbed::view(issuer), mbed::view(serial));
 }
 
 void add_revoked(const mbedtls_x509_crl* first, std::unordered_set<uint64_t>& to) {
@@ -121,6 +129,11 @@ Result<> TlsMaterial::read_files(const TlsOptions& options) {
   }
   PH_TRY(read_lists(options.crl_file, false));
   PH_TRY(read_lists(options.required_crl_file, true));
+  for (const KnownList& list : options.known_lists ? std::span(*options.known_lists) : std::span<const KnownList>()) {
+    const bool applies = list.beside || list.file == options.crl_file || list.file == options.required_crl_file;
+    if (!applies || !anchors_.contains(anchor_hash(list.issuer, list.key))) continue;
+    for (const std::string& serial : list.serials) revocations_.certificates.insert(serial_hash(list.issuer, serial));
+  }
   if (!options.certificate_file.empty()) {
     PH_TRY(read_certificates(options.certificate_file, own_));
     PH_TRY(read_key(options.key_file, key_, generator_));

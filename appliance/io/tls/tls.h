@@ -39,6 +39,7 @@ inline constexpr auto kAuthorityNotice = std::chrono::days(365);
 enum class PeerCertificate { required, optional, none };
 
 class FleetTrust;
+struct KnownList;
 
 struct TlsOptions {
   std::string ca_file;           // PEM, one or more; empty: no trusted authority (only for servers with peer = none)
@@ -62,6 +63,8 @@ struct TlsOptions {
   bool ignores_start = false;           // of a client whose clock may have stopped: no certificate is "not valid yet"
   bool ignores_dates = false;           // of a client that sends no secret, and accepts only signed answers
   std::shared_ptr<FleetTrust> fleet{};  // null: no key is revoked, and only the clock counts
+  /// The lists of the whole node, whose revocations apply in addition (revocation_order.h); null: none.
+  std::shared_ptr<const std::vector<KnownList>> known_lists{};
 };
 
 struct ExpiringAuthority {

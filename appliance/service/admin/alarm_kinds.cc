@@ -140,10 +140,9 @@ constexpr AlarmKind kAlarmKinds[] = {
      "FILE`. On an appliance, pass the file as standard input."},
     {"configuration_unsafe", Severity::critical,
      "The configuration from before the upgrade has an error of safety. The node runs with it as long as it is "
-     "unchanged. Or a rule of `posthouse acl add` has no effect.",
-     "Make the change that the alarm names, and run `posthouse config apply FILE`. In a fleet, correct the template "
-     "and "
-     "sign it again."},
+     "unchanged. Or a rule has no effect because of what `posthouse acl` or `posthouse users` has stored.",
+     "Make the change that the alarm names. For a line of the file, run `posthouse config apply FILE`; in a fleet, "
+     "correct the template and sign it again. `posthouse acl remove ID` removes a stored rule."},
     {"consumer_lagging", Severity::warning,
      "A named consumer has not confirmed more than half of receiver.consumer_lag_max. Beyond that size, retention "
      "deletes its events.",
@@ -401,6 +400,10 @@ constexpr AlarmKind kAlarmKinds[] = {
      "Install a new list, and reload the node. On an appliance, use `posthouse config put NAME`."},
     {"revocation_list_expires", Severity::warning, "A revocation list expires soon.",
      "Install a new list, and reload the node. On an appliance, use `posthouse config put NAME`."},
+    {"revocation_list_lost", Severity::error,
+     "At a reload, a revocation list was missing, or replaced by an older one or by that of another CA. Its "
+     "certificates stay revoked, but only until the next start.",
+     "Put the newest list of the CA back, and reload the node. If the revocations should end, restart it."},
     {"revocation_list_unreadable", Severity::error,
      "The revocation list beside a CA could not be read at the start, so revoked certificates are accepted.",
      "Replace the file, and reload the node. On an appliance, use `posthouse config put NAME`."},
