@@ -2,15 +2,16 @@
 import contextlib
 import json
 import ssl
+import time
 
 import pytest
 from harness import access_probes as probes
-from harness import senders, toml_text, transports
+from harness import senders, tokens, toml_text, transports
 from harness.access import gateway  # noqa: F401
 from harness.access_probes import Login
 from harness.access_world import USERS, hash_of, installed, must, run
 from harness.appending import alarms
-from harness.client import Closed
+from harness.client import Closed, Session
 from harness.peer_tables import RELAY_TABLES, check_only_unlisted_nodes_wait
 from harness.pki import Authority
 from harness.shops import Shops, grant
@@ -65,6 +66,84 @@ def test_the_list_beside_a_ca_applies_to_listeners_and_inputs_also_when_expired(
     wait_until(lambda: crl in alarms(node).get("revocation_list_unreadable", ""), 20, node.status)
     must(node, "config", "put", f"devices/{crl}", "--no-confirm", text=devices.crl.read_text())
     assert not admits(node, stolen)
+
+
+@pytest.mark.parametrize("accident", ["deleted", "older", "of another CA"])
+def test_a_reload_keeps_the_revocations_of_a_lost_list(net, program, accident):
+    own, other = Authority(program, net.folder / "own"), Authority(program, net.folder / "other")
+    tls = installed(dict(zip(("ca", "cert", "key"), (own.ca, *own.issue("gw")))), net.folder / "gw")
+    copy = net.folder / "gw/devices.pem"  # the same CA in another directory, without a list beside it
+    copy.write_text(own.ca.read_text())
+    stolen, honest = [Login("mtls", context=transports.client_context(own.ca, *own.issue(name)))
+                      for name in ("stolen", "honest")]
+    own.write_crl("-crl_lastupdate", "20200101000000Z", "-crldays", "9000")
+    other.write_crl("-crldays", "9000")
+    replacement = {"older": own.crl.read_text(), "of another CA": other.crl.read_text()}.get(accident)
+    own.revoke("stolen")
+    own.write_crl("-crldays", "9000")
+    beside = net.folder / "gw/tls/ca.crl"
+    beside.write_text(own.crl.read_text())
+    node = net.node("gw", tls=tls, listener=[{"name": "mtls", "bind": f"127.0.0.1:{net.ports.take()}", "tls": True, "ca": copy,
+                                              "client_certificate": "required"}]).start()
+    assert [admits(node, stolen), admits(node, honest)] == [False, True]
+    beside.write_text(replacement) if replacement else beside.unlink()
+    assert senders.reload(node) is None
+    assert [admits(node, stolen), admits(node, honest)] == [False, True]
+    wait_until(lambda: "revocation_list_lost" in alarms(node), 20)
+    beside.write_text(own.crl.read_text())
+    assert senders.reload(node) is None
+    wait_until(lambda: "revocation_list_lost" not in alarms(node), 20)
+
+
+# --- restrictions of clients that are already connected
+
+def ends(client):
+    with pytest.raises(Closed):
+        while True:
+            client.receive()
+
+
+def with_token(**claims):
+    signed = tokens.token({"sub": "ann", "aud": "mqtt", "exp": time.time() + 600, **claims}, tokens.hs(b"k" * 32), "HS256")
+    return ANN._replace(password=signed)
+
+
+@pytest.mark.parametrize("restriction", [{"disabled": True}, {"clientid": "another"}])
+def test_the_restrictions_of_a_user_hold_for_its_token(gateway, program, restriction):  # noqa: F811
+    node = gateway({"jwt": {"secret": "k" * 32, "audience": "mqtt"}}, {"name": "plain"})
+    connected = probes.log_in(node, "old", with_token())
+    node.tables["broker"]["user"] = [{"username": "ann", "password_hash": hash_of(program, "secret"), **restriction}]
+    assert senders.reload(node) is None
+    ends(connected)
+    assert [admits(node, with_token()), admits(node, with_token(sub="bob"))] == [False, True]
+
+
+def test_the_lists_of_a_token_are_complete(gateway):  # noqa: F811
+    node = gateway({"jwt": {"secret": "k" * 32, "audience": "mqtt"}}, {"name": "plain"})
+    client = probes.log_in(node, "c", with_token(acl={"pub": ["meters/%u/#"], "sub": ["open/#"]}))
+    assert probes.mqtt_rights("ann", client) == {("ann", "connect", ""), ("ann", "publish", "meters/ann/power"),
+                                                 ("ann", "subscribe", "open/news")}
+    for acl in ({"publish": ["meters/ann/#"]}, [{"permission": "deny", "action": "all", "topic": "meters/*"}]):
+        assert not admits(node, with_token(acl=acl)), acl
+
+
+def test_a_new_mountpoint_ends_the_connections_without_it(gateway):  # noqa: F811
+    node = gateway(listener={"name": "plain"})
+    connected = probes.log_in(node, "old", Login("plain"))
+    node.tables["listener"][0]["mountpoint"] = "guests/"
+    assert senders.reload(node) is None
+    ends(connected)
+
+
+def test_a_deny_rule_withholds_the_messages_that_wait(gateway):  # noqa: F811
+    node = gateway()
+    reader = Session(node.mqtt_port, "reader")
+    for topic in ("secret", "open"):
+        reader.subscribe(topic, 1)
+    reader.disconnect()
+    Session(node.mqtt_port, "writer", clean=True).publish("secret", b"1", 1).publish("open", b"2", 1).disconnect()
+    must(node, "acl", "add", "deny", "secret", "--client", "reader")
+    Session(node.mqtt_port, "reader").message("open", "2")
 
 
 # --- removed credentials
@@ -139,14 +218,12 @@ def test_an_anonymous_page_needs_localhost_or_origins(gateway, program):  # noqa
         assert admits(node, page._replace(origin=origin)), origin
     node.wait_log("web_page_refused.*site.example.*listener.origins")
     assert admits(node, page._replace(user="ann", password="secret"))
-    node.tables["listener"][0]["origins"] = ["https://site.example"]
+    node.tables["listener"][0]["origins"] = ["https://site.example:443"]
     assert senders.reload(node) is None
     connected = probes.log_in(node, "page", page)
     node.tables["listener"][0]["origins"] = ["https://other.example"]
     assert senders.reload(node) is None
-    with pytest.raises(Closed):
-        while True:
-            connected.receive()
+    ends(connected)
 
 
 # --- changes that nobody has chosen

@@ -1,10 +1,12 @@
 #include "core/security/acl_claim.h"
 
+#include <algorithm>
 #include <boost/json.hpp>
 #include <string>
 
 #include "codec/json/read.h"
 #include "core/security/jwt.h"
+#include "core/security/lint.h"
 
 namespace ph::security {
 namespace {
@@ -93,6 +95,8 @@ bool read_rule(const json::value& from, std::vector<Rule>& out) {
   for (std::string_view key : {"topic", "topics"})
     if (const json::value* v = o.if_contains(key); v && !add_topics(*v, rule)) return false;
   if (rule.topics.empty()) return false;  // a rule for every topic is rather a mistake in a token
+  const auto misspelled = [&rule](const TopicRule& topic) { return lint_spelling(rule, topic).has_value(); };
+  if (rule.permission == Permission::deny && std::ranges::any_of(rule.topics, misspelled)) return false;
   out.push_back(std::move(rule));
   return true;
 }
@@ -107,7 +111,7 @@ bool read_acl_claim(const json::value& acl, std::vector<Rule>& out) {
     deny_beyond_limits(out);
     return true;
   }
-  if (!acl.is_object()) return false;
+  if (!acl.is_object() || !unknown_member(acl.get_object(), {"pub", "sub", "all"}).empty()) return false;
   static constexpr std::pair<std::string_view, Action> kLists[] = {
       {"pub", Action::publish}, {"sub", Action::subscribe}, {"all", Action::all}};
   for (const auto& [key, action] : kLists) {
@@ -118,6 +122,9 @@ bool read_acl_claim(const json::value& acl, std::vector<Rule>& out) {
     if (!add_topics(*list, rule)) return false;
     if (!rule.topics.empty()) out.push_back(std::move(rule));
   }
+  // As in EMQX, the lists are complete. With the default no_match, they would restrict nothing otherwise.
+  for (const Action action : {Action::publish, Action::subscribe})
+    out.push_back({Permission::deny, action, {}, {}, {}, {}});
   return true;
 }
 

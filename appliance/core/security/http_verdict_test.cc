@@ -11,7 +11,7 @@ TEST(HttpVerdict, reads_result_rights_and_rules) {
   const auto verdict = read_verdict(200, R"({"result":"allow","is_superuser":true,"acl":{"pub":["a"]}})");
   EXPECT_EQ(verdict.result, Verdict::allow);
   EXPECT_TRUE(verdict.superuser);
-  EXPECT_EQ(verdict.rules.size(), 1U);
+  EXPECT_EQ(verdict.rules.size(), 3U);  // two deny the rest
 }
 
 TEST(HttpVerdict, allows_only_what_says_so) {

@@ -4,7 +4,7 @@
 // HS256, HS384 and HS512 go with a secret, RS256 with an RSA key, ES256 with a P-256 key; a key is never used for
 // another family than its own, and "none" is no algorithm. Claims that count: exp, nbf, aud, iss, the user's name, and
 // `acl`:
-//   {"pub": ["t/#"], "sub": [...], "all": [...]}                                    topics that are allowed
+//   {"pub": ["t/#"], "sub": [...], "all": [...]}                                    the only topics that are allowed
 //   [{"permission": "deny", "action": "publish", "topic": "t/#" or "topics": [...]}, ...]   rules, in order
 // A rule with "qos": [0, 1] or "retain": false applies only to these values.
 #pragma once

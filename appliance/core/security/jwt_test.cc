@@ -46,7 +46,8 @@ TEST(Jwt, refuses_what_is_none_or_could_be_forged) {
 TEST(Jwt, reads_both_forms_of_rules) {
   const auto lists = parse_jwt(token(kHs, R"({"acl":{"pub":["a/%u"],"sub":["b/#","eq c"],"all":"d"}})"));
   ASSERT_TRUE(lists) << lists.error().to_string();
-  ASSERT_EQ(lists->rules.size(), 3U);
+  ASSERT_EQ(lists->rules.size(), 5U);
+  EXPECT_TRUE(lists->rules[4].permission == Permission::deny && lists->rules[4].topics.empty());
   EXPECT_EQ(lists->rules[0].action, Action::publish);
   EXPECT_TRUE(lists->rules[0].topics[0].placeholders);
   EXPECT_TRUE(lists->rules[1].topics[1].exact);

@@ -19,6 +19,13 @@ bool origin_fits(std::string_view allowed, std::string_view origin) {
          front.find_first_of("/:@") == std::string_view::npos;
 }
 
+/// Browsers leave out the usual port of the scheme, and some libraries send it.
+std::string_view without_usual_port(std::string_view origin) {
+  const std::string_view usual = origin.starts_with("https://") ? ":443" : origin.starts_with("http://") ? ":80" : "";
+  if (origin.ends_with(usual)) origin.remove_suffix(usual.size());
+  return origin;
+}
+
 /// Returns "host:port"; empty for the origin "null" of files and sandboxed frames.
 std::string_view origin_authority(std::string_view origin) {
   const size_t scheme = origin.find("://");
@@ -34,7 +41,9 @@ std::string_view origin_host(std::string_view origin) {
 }  // namespace
 
 bool origin_listed(std::string_view origin, const std::vector<std::string>& patterns) {
-  return std::ranges::any_of(patterns, [&](const std::string& allowed) { return origin_fits(allowed, origin); });
+  return std::ranges::any_of(patterns, [&](const std::string& allowed) {
+    return origin_fits(without_usual_port(allowed), without_usual_port(origin));
+  });
 }
 
 bool origin_is_local(std::string_view origin) {

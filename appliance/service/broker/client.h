@@ -83,6 +83,7 @@ struct Client {
   uint32_t groups = 0;     // shared groups that the session is a member of
   topics::MemberState load = topics::MemberState::ready;  // while it is connected; MemberLoads sets both
   bool watched = false;
+  bool checks_queue = false;  // messages were waiting when the rules were last applied to it (ClientAccess)
 
   // While the session is moving to this worker.
   bool arriving = false;

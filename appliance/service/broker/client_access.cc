@@ -46,11 +46,25 @@ void ClientAccess::set_policy(security::PolicyPtr policy) {
   policy_ = std::move(policy);
   absent_access_.clear();
   context_.sessions.may_receive = nullptr;
-  if (policy_ && policy_->options().reads != security::Reads::subscription)
-    context_.sessions.may_receive = std::bind_front(&ClientAccess::may_receive, this);
+  if (policy_) context_.sessions.may_receive = std::bind_front(&ClientAccess::may_receive, this);
+}
+
+/// A message may wait from before a rule has ended its subscription. One that a present subscription matches passes,
+/// because `allow eq #` and automatic subscriptions include topics that the client could not name itself.
+bool ClientAccess::may_get_waiting(const ClientConnection& connection, ByteView topic) const {
+  for (const int qos : {1, 2, 0})
+    if (may_keep_subscription(connection, topic, static_cast<uint8_t>(qos))) return true;
+  return std::ranges::any_of(connection.client->session->subscriptions(), [&](const auto& subscription) {
+    return security::covers(security::subject_of(subscription.first), topic);
+  });
 }
 
 bool ClientAccess::may_receive(const session::Session& session, const session::Output* output, ByteView topic) {
+  if (policy_->options().reads == security::Reads::subscription) {
+    const auto* const connection = static_cast<const ClientConnection*>(output);
+    return !connection || !connection->client || !connection->client->checks_queue || !connection->access ||
+           may_get_waiting(*connection, topic);
+  }
   topic = without(session.owner().mountpoint, topic);
   if (output) {
     const auto& access = static_cast<const ClientConnection*>(output)->access;
@@ -223,7 +237,8 @@ bool ClientAccess::may_publish(const session::Publisher& absent, ByteView topic)
   if (!policy_ || absent.client_id.empty()) return true;
   topic = without(absent.mountpoint, topic);
   return in_any_realm(absent, [&](security::Access& access) {
-    if (ban_of(access.who())) return false;
+    const security::User* const user = access.policy()->user(absent.username);
+    if (ban_of(access.who()) || (user && user->disabled)) return false;
     if (access.policy()->asks_addresses() && !access.who().address) return true;
     const Ruling ruling = access.ruling(topic, Action::publish);
     if (ruling != Ruling::open) return ruling == Ruling::allow;
@@ -249,9 +264,9 @@ bool ClientAccess::may_publish_will(Client& client, const session::Message& will
 
 std::optional<bool> ClientAccess::superuser_now(const security::Access& access, bool local_user,
                                                 const std::string& realm) const {
-  if (!local_user) return access.superuser();
-  const security::User* user = realm_of(policy_, realm)->user(*access.who().username);
-  return user && !user->disabled ? std::optional(user->superuser) : std::nullopt;
+  const security::User* user = realm_of(policy_, realm)->user(access.who().username.value_or(""));
+  if (user ? user->disabled : local_user) return std::nullopt;
+  return local_user ? user->superuser : access.superuser();
 }
 
 bool ClientAccess::may_keep_subscription(const Client& offline, ByteView filter) {

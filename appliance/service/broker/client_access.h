@@ -54,7 +54,7 @@ class ClientAccess {
   bool may_publish(const session::Publisher& absent, ByteView topic);
   bool may_publish_will(Client& client, const session::Message& will);
   bool may_keep_subscription(const Client& offline, ByteView filter);
-  /// Returns nullopt if the client was a user of the policy that does not exist any more.
+  /// Returns nullopt if the client was a user of the policy that does not exist any more, or its name is disabled.
   std::optional<bool> superuser_now(const security::Access& access, bool local_user, const std::string& realm) const;
 
  private:
@@ -67,6 +67,7 @@ class ClientAccess {
   template <class Ask>
   bool in_any_realm(const session::Publisher& absent, const Ask& ask);
   bool may_receive(const session::Session& session, const session::Output* output, ByteView topic);
+  bool may_get_waiting(const ClientConnection& connection, ByteView topic) const;
   bool may_have_other_rights(ByteView username) const;
 
   WorkerContext& context_;

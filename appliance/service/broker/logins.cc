@@ -148,10 +148,12 @@ ReasonCode Logins::check_names(const Login& login, Verdict& verdict) const {
     if (name.empty() || name.size() > context_.options.channel.client_id_max) return ReasonCode::not_authorized;
     verdict.client_id = name;
   }
-  if (!verdict.local_user) return ReasonCode::success;
-  const security::User* const user = realm_of(access_.policy(), listener.realm)->user(*verdict.username);
-  return user && user->admits(verdict.client_id.value_or(login.client_id)) ? ReasonCode::success
-                                                                           : ReasonCode::not_authorized;
+  // The restrictions of a user hold for its name, whichever method vouches for it. Its rights do not.
+  const security::User* const user = access_.policy() && verdict.username
+                                         ? realm_of(access_.policy(), listener.realm)->user(*verdict.username)
+                                         : nullptr;
+  const bool admitted = user ? user->admits(verdict.client_id.value_or(login.client_id)) : !verdict.local_user;
+  return admitted ? ReasonCode::success : ReasonCode::not_authorized;
 }
 
 /// Most clients have the proof of the client before them, and share it.
@@ -195,7 +197,8 @@ void Logins::admit(uint64_t ticket, PendingConnect&& pending, const Login& login
   const bool v5 = connection->version() == mqtt::Version::v5;
   if (pending.bridge || (v5 && pending.will && pending.will->message->topic == bridge_state_topic(pending.client_id))) {
     connection->bridge_state = bridge_state_topic(pending.client_id);
-    verdict.claims.push_back(bridge_state_rule(connection->bridge_state));
+    const auto denies_rest = std::ranges::find_if(verdict.claims, [](const auto& rule) { return rule.topics.empty(); });
+    verdict.claims.insert(denies_rest, bridge_state_rule(connection->bridge_state));
   }
   context_.names.mount(*connection, pending.client_id);
   pending.owner.mountpoint = connection->mountpoint;

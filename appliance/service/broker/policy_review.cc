@@ -36,10 +36,11 @@ void PolicyReview::set_policy(const security::PolicyPtr& policy) {
 bool PolicyReview::still_authorized(const ClientConnection& connection) const {
   const security::Access& access = *connection.access;
   if (access_.ban_of(access.who())) return false;
-  if (!connection.local_user) return true;
+  if (!access.who().username) return true;
   const security::User* before = access.policy()->user(*access.who().username);
   const security::User* after = realm_of(access_.policy(), connection.proof->realm)->user(*access.who().username);
-  return !before || (after && after->hash == before->hash && after->admits(access.who().client_id));
+  if (after && !after->admits(access.who().client_id)) return false;
+  return !connection.local_user || !before || (after && after->hash == before->hash);
 }
 
 void PolicyReview::review_logins() {
@@ -63,6 +64,9 @@ bool PolicyReview::still_accepted(const ClientConnection& connection) const {
     return false;
   if (!connection.access) return true;
   const security::Identity& who = connection.access->who();
+  // The session belongs to its mountpoint, so the client has to connect again to get the new one.
+  if (connection.mountpoint != topics::fill_client(listener.mountpoint, who.client_id, username_of(connection)))
+    return false;
   if (listener.username_as_clientid) return who.username == who.client_id;
   return listener.certificate_as == CertificateAs::clientid || who.client_id.starts_with(listener.clientid_prefix);
 }

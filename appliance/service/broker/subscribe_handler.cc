@@ -320,6 +320,7 @@ SubscriptionMap::iterator SubscribeHandler::unsubscribe(Client& client, Subscrip
 
 void SubscribeHandler::drop_denied(ClientConnection& connection) {
   Client& client = *connection.client;
+  client.checks_queue = client.session->in_flight() + client.session->queued() > 0 || client.parked;
   auto& subscriptions = client.session->subscriptions();
   for (auto it = subscriptions.begin(); it != subscriptions.end();) {
     if (access_.may_keep_subscription(connection, it->first, it->second.qos)) {
