@@ -17,7 +17,7 @@ std::vector<std::string> lists_beside(const std::string& ca_file);
 /// Returns why an existing file cannot be read as revocation lists; empty if it can, or is missing.
 std::string list_fault(const std::string& file);
 
-/// What one file revokes for one trusted authority.
+/// The revocations of one file for one trusted authority.
 struct KnownList {
   std::string file;
   bool beside = false;      // it applies wherever the authority is trusted; otherwise, where a setting names it
@@ -27,9 +27,9 @@ struct KnownList {
   bool lost = false;              // the file does not have them any more
 };
 
-/// Returns the lists beside the CA files and those in `named_files`, and as lost what only `before` revokes. If a file
-/// is deleted or overwritten by mistake, a reload would admit the revoked certificates otherwise. A revocation ends
-/// with a later list of its authority, with the trust in that authority, or with the setting that names its file.
+/// Returns the lists beside the CA files and those in `named_files`, and as lost the revocations only in `before`. If a
+/// file is deleted or overwritten by mistake, a reload would admit the revoked certificates otherwise. A revocation
+/// ends with a later list of its authority, with the trust in that authority, or with the setting that names its file.
 std::vector<KnownList> known_lists(const std::set<std::string>& ca_files, const std::set<std::string>& named_files,
                                    const std::vector<KnownList>& before);
 
