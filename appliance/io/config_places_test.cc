@@ -32,7 +32,7 @@ class ConfigPlaces : public testing::Test {
   }
   std::string data(const std::string& path) { return said("[node]\ndata_dir = \"" + path + "\"\n"); }
   std::string socket(const std::string& path) { return said("[api]\nsocket = \"" + path + "\"\n"); }
-  std::string bind(const std::string& at) { return said("[[listener]]\nbind = \"" + at + "\"\n"); }
+  std::string bind(const std::string& at) { return said("[[listener]]\nbind = \"" + at + "\"\ntls = false\n"); }
   TemporaryDirectory dir;
 };
 
@@ -111,11 +111,12 @@ TEST_F(ConfigPlaces, a_name_and_its_address_are_one) {
 }
 
 TEST_F(ConfigPlaces, everything_is_told_at_once_and_in_order) {
-  const std::string text = "[node]\ndata_dir = \"/dev/null/x\"\n[api]\nsocket = \"" + dir.path() +
-                           "\"\n[[listener]]\nbind = \"192.0.2.1:1\"\n[[listener]]\nbind = \"198.51.100.1:1\"\n";
+  const std::string text =
+      "[node]\ndata_dir = \"/dev/null/x\"\n[api]\nsocket = \"" + dir.path() +
+      "\"\n[[listener]]\nbind = \"192.0.2.1:1\"\ntls = false\n[[listener]]\nbind = \"198.51.100.1:1\"\ntls = false\n";
   const std::string all = said(text);
   size_t at = 0;
-  for (const char* place : {"f:2:12: error: ", "f:4:10: error: ", "f:6:8: error: ", "f:8:8: error: "}) {
+  for (const char* place : {"f:2:12: error: ", "f:4:10: error: ", "f:6:8: error: ", "f:9:8: error: "}) {
     at = all.find(place, at);
     ASSERT_NE(at, all.npos) << place << all;
   }

@@ -183,6 +183,7 @@ class SenderScript {
              n(f->discard.size());
     if (std::holds_alternative<link::Ping>(frame)) return to + "PING";
     if (std::holds_alternative<link::Pong>(frame)) return to + "PONG";
+    if (std::holds_alternative<link::Need>(frame)) return to + "NEED";
     return to + "?";
   }
 

@@ -36,7 +36,7 @@ TEST(PeerFrames, have_the_bytes_of_the_table) {
   EXPECT_EQ(to_hex(encode_frame(control_frames()[0]).erase(8, 4)),
             "3b00000001010000"
             "01000300050201"
-            "05706c616e740161016205302e312e30"
+            "05706c616e740161016205302e342e30"
             "09080000000000000000000000000000"
             "4d00000000000000ac02fa14006c50c4a0010000");
 }

@@ -26,7 +26,8 @@ class TravellingFiles : public testing::Test {
   size_t errors(FileSet files) const { return check_with_files(text_, "gw", etc_.path(), files).errors(); }
 
   io::TemporaryDirectory home_, etc_;
-  std::string text_ = "[[listener]]\nbind = '127.0.0.1:1883'\n[broker.jwt]\nsecret_file = '" + etc_ / "jwt/secret'\n";
+  std::string text_ = "[[listener]]\nbind = '127.0.0.1:1883'\n[broker.jwt]\naudience = 'mqtt'\nsecret_file = '" +
+                      etc_ / "jwt/secret'\n";
 };
 
 TEST_F(TravellingFiles, get_their_places_from_the_configuration) {

@@ -79,6 +79,8 @@ TEST_F(AccessApiTest, hashes_the_passwords_of_programs_for_emqx) {
   EXPECT_TRUE(store_.users().at("u").superuser);
   EXPECT_EQ(ask("PUT", users("/u"), R"({"password":"other"})").substr(0, 3), "200");
   EXPECT_EQ(password_, "other");
+  EXPECT_TRUE(store_.users().at("u").superuser);
+  EXPECT_EQ(ask("PUT", users("/u"), R"({"password":"other","is_superuser":false})").substr(0, 3), "200");
   EXPECT_FALSE(store_.users().at("u").superuser);
   for (const char* wrong : {R"({"password":""})", R"({"password":"x","is_superuser":1})", R"({"password":1})",
                             R"({"password":"x","password_hash":"y"})"})
@@ -113,8 +115,9 @@ TEST_F(AccessApiTest, what_is_wrong_is_told) {
 }
 
 TEST_F(AccessApiTest, rules_and_bans_are_shown_as_they_were_sent) {
-  EXPECT_EQ(ask("POST", rules(), R"({"permission":"deny","action":"publish","clientid":"c","topics":["eq a/#","b"]})"),
-            R"(201 {"permission":"deny","action":"publish","clientid":"c","topics":["eq a/#","b"],"id":1})");
+  EXPECT_EQ(
+      ask("POST", rules(), R"({"permission":"deny","action":"subscribe","clientid":"c","topics":["eq a/#","b"]})"),
+      R"(201 {"permission":"deny","action":"subscribe","clientid":"c","topics":["eq a/#","b"],"id":1})");
   EXPECT_NE(rules_text(ask("GET", rules()).substr(4)).value().find("eq a/#  b"), std::string::npos);
   EXPECT_EQ(ask("DELETE", rules("/1")), "204 ");
   EXPECT_EQ(

@@ -59,7 +59,7 @@ class ApiLoginTest : public testing::Test {
 
 TEST_F(ApiLoginTest, a_key_has_its_role_until_it_is_removed_or_ends) {
   const std::string reader = add(R"({"name":"grafana","role":"viewer","desc":"graphs"})");
-  const std::string root = add(R"({"name":"ops"})");
+  const std::string root = add(R"({"name":"ops","role":"administrator"})");
   ASSERT_GE(root.size(), 32u);
   EXPECT_EQ(identify(basic("grafana", reader)).role, Role::viewer);
   EXPECT_EQ(identify("basic " + basic("ops", root).substr(6)).role, Role::administrator);
@@ -80,7 +80,7 @@ TEST_F(ApiLoginTest, a_key_has_its_role_until_it_is_removed_or_ends) {
   EXPECT_EQ(identify(basic("ops", root)).role, Role::anyone);
 
   const WallTime end = loop_.wall_now() + std::chrono::hours(1);
-  const std::string brief = add(R"({"name":"brief","expired_at":")" + rfc3339(end) + "\"}");
+  const std::string brief = add(R"({"name":"brief","role":"administrator","expired_at":")" + rfc3339(end) + "\"}");
   EXPECT_EQ(identify(basic("brief", brief)).role, Role::administrator);
   loop_.advance(std::chrono::hours(1));
   EXPECT_EQ(identify(basic("brief", brief)).role, Role::anyone);
@@ -95,7 +95,7 @@ TEST_F(ApiLoginTest, refuses_keys_that_are_not_complete) {
 }
 
 TEST_F(ApiLoginTest, a_token_stands_for_its_key) {
-  const std::string secret = add(R"({"name":"ops"})");
+  const std::string secret = add(R"({"name":"ops","role":"administrator"})");
   const auto log_in = [&](const std::string& password) {
     return ask("POST", "/api/v5/login", R"({"username":"ops","password":")" + password + "\"}");
   };
@@ -130,7 +130,7 @@ TEST_F(ApiLoginTest, anyone_may_send_only_a_short_login) {
 }
 
 TEST_F(ApiLoginTest, failures_lock_out_their_address_only) {
-  const std::string secret = add(R"({"name":"ops"})");
+  const std::string secret = add(R"({"name":"ops","role":"administrator"})");
   for (int i = 0; i < security::LoginFailures::kAtOnce; ++i) EXPECT_FALSE(identify(basic("ops", "x")).locked_out);
   EXPECT_TRUE(identify(basic("ops", secret)).locked_out);
   EXPECT_EQ(identify(basic("ops", secret), "10.0.0.9:1").role, Role::administrator);
@@ -139,7 +139,7 @@ TEST_F(ApiLoginTest, failures_lock_out_their_address_only) {
 }
 
 TEST_F(ApiLoginTest, web_pages_of_other_origins_have_no_rights) {
-  const std::string secret = add(R"({"name":"ops"})");
+  const std::string secret = add(R"({"name":"ops","role":"administrator"})");
   const auto from = [&](const std::string& origin) {
     return identify(basic("ops", secret), "10.0.0.1:5", {{"Host", "gw:18083"}, {"Origin", origin}}).role;
   };
