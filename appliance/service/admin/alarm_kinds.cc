@@ -403,7 +403,7 @@ constexpr AlarmKind kAlarmKinds[] = {
     {"revocation_list_lost", Severity::error,
      "At a reload, a revocation list was missing, or replaced by an older one or by that of another CA. Its "
      "certificates stay revoked, but only until the next start.",
-     "Put the newest list of the CA back, and reload the node. If the revocations should end, restart it."},
+     "Put the newest list of the CA back, and reload the node. On an appliance, use `posthouse config put NAME`."},
     {"revocation_list_unreadable", Severity::error,
      "The revocation list beside a CA could not be read at the start, so revoked certificates are accepted.",
      "Replace the file, and reload the node. On an appliance, use `posthouse config put NAME`."},
