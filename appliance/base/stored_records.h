@@ -126,6 +126,7 @@ inline constexpr Kind kKinds[] = {
     {"filter_count", keys("c/filter/"), version(1), "0.2.0", skip, skip},
     {"receiver_stream", keys("r/"), version(1), "0.1.0", skip, fail},
     {"peer", keys("p/"), version(1), "0.1.0", skip, fail},
+    {"statement", keys("u/statement/"), version(1), "0.5.0", skip, skip},
     {"category_share", keys("q/"), kNoVersion, "0.1.0", accept, accept},
     {"staged_batch", keys("g/"), version(1), "0.1.0", fail, fail},
     {"seen_events", keys("d/state"), version(1), "0.1.0", skip, fail},

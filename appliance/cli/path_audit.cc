@@ -13,6 +13,7 @@ namespace ph::cli {
 namespace {
 
 constexpr Duration kPathAuditTimeout = 30s;
+constexpr int kAnswerUnknown = 3;
 
 struct PathAuditOptions {
   bool path = false;
@@ -77,7 +78,8 @@ int audit_path(const NodeOptions& node, const PathAuditOptions& o) {
   code = print_document(node, *document, tally::rows_text);
   const boost::json::object result = object_in(*document);
   const bool not_found = number_field(result, "count") == 0 && !(o.origin.empty() && o.category.empty());
-  return not_found || number_field(result, "missing") > 0 ? kFailed : code;
+  if (not_found || number_field(result, "missing") > 0) return kFailed;
+  return code == kDone && text_field(result, "state") == "unknown" ? kAnswerUnknown : code;
 }
 
 }  // namespace

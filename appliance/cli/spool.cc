@@ -177,7 +177,8 @@ void add_spool_verbs(CLI::App& app, int& code) {
   CLI::App* audited = app.add_subcommand("audit", "check the sums of this node, and list the data that it has lost");
   audited->footer(
       "Exit: 0 the sums agree, even if losses are listed; 1 they differ, or no node answers; 2 invalid arguments or "
-      "configuration.\nWith --path, 1 means that events are missing, or that --origin and --category match nothing.");
+      "configuration.\nWith --path, 1 means that events are missing, or that --origin and --category match nothing; "
+      "3 means that the answer is unknown.");
   auto a = std::make_shared<NodeOptions>();
   add_node_options(*audited, *a);
   audited->callback([a, &code, of_path = add_path_audit(*audited)] {

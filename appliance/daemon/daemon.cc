@@ -18,6 +18,7 @@
 #include "io/inotify.h"
 #include "io/process_memory.h"
 #include "io/text_file.h"
+#include "io/tls/signatures.h"
 #include "port/read_range.h"
 #include "service/members/record_file.h"
 
@@ -167,6 +168,9 @@ Result<> Daemon::open_ports() {
   ports_->machine.disk_run = disk_run(files_, settings_->node.data_dir);
   if (has_virtual_clock(files_)) ports_->machine.host_clock = [this] { return hardware_time(files_); };
   ports_->read_secret = io::read_secret;
+  ports_->make_signatures = [](std::shared_ptr<port::TlsContext> tls) {
+    return std::make_unique<io::TlsSignatures>(std::move(tls));
+  };
   ports_->kafka = &kafka_;
   ports_->source_files = &guarded_.sources;
   ports_->cluster_host = cluster_host_.get();

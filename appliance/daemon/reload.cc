@@ -276,6 +276,7 @@ Result<> Daemon::reload(settings::Settings fresh, std::string queue_decisions) {
   }
   for (const auto& [use, context] : read) used[use]->use(context->options(), context->material());
   tls_ = std::move(used);
+  ++assembly_->storage().desk().revocation_changes;
   check_tls_peers();
   if (!assembly_->events().changing()) assembly_->events().targets().forget_refusals();
   api_->set_log_level(next->log.level);

@@ -160,6 +160,21 @@ Result<> EventPaths::open_audit() {
   return {};
 }
 
+Result<> EventPaths::open_statements(const EventTls& tls) {
+  if (!tls.links || !ports_.make_signatures) return {};
+  statements_ = std::make_unique<relay::Statements>(
+      relay::Statements::Parts{storage_.id(), settings_.node.name, ports_.loop, ports_.store, storage_.committer(),
+                               ports_.make_signatures(tls.receiver ? tls.receiver : tls.links), storage_.desk()});
+  for (relay::Upstream* link : targets_->links()) {
+    const auto relays = [link](const settings::Route& route) {
+      return (route.topics.empty() || !route.categories.empty()) &&
+             std::ranges::any_of(route.to, [link](const settings::Target& to) { return to.name() == link->name(); });
+    };
+    link->use_statements(*statements_, {std::ranges::any_of(settings_.routes, relays), ports_.machine.clock_trusted});
+  }
+  return statements_->load();
+}
+
 Result<> EventPaths::connect(const BrokerSide& broker, EventTls tls, LineInputs& line_inputs) {
   PH_ASSIGN(copies_, open_spool_copies(settings_, ports_, storage_, *queues_, broker.cluster));
   open_self_tests();
@@ -188,6 +203,7 @@ Result<> EventPaths::connect(const BrokerSide& broker, EventTls tls, LineInputs&
     if (receiver_ && receiver_->link_input()) receiver_->link_input()->server().compare(body, selects);
   };
   PH_TRY(open_audit());
+  PH_TRY(open_statements(tls));
   if (settings_.receiver || !settings_.inputs.empty()) {
     if (settings_.receiver && !settings_.receiver->link.empty()) {
       interest_->open_to_peers(storage_.id(), broker.collect_filters);
@@ -209,7 +225,8 @@ Result<> EventPaths::connect(const BrokerSide& broker, EventTls tls, LineInputs&
                                          .tls = std::move(tls),
                                          .incarnation = incarnation_,
                                          .tallies = audit_.get(),
-                                         .commands = targets_->commands()}));
+                                         .commands = targets_->commands(),
+                                         .statements = statements_.get()}));
   }
   // Now that all that wait for it exist: a queue reports at once what a crash may have kept from them.
   queues_->on_far([this](const std::string& log, link::Range records) {
@@ -222,6 +239,7 @@ Result<> EventPaths::connect(const BrokerSide& broker, EventTls tls, LineInputs&
 void EventPaths::disconnect() {
   receiver_.reset();
   targets_ = std::make_unique<Targets>(settings_);
+  statements_.reset();
   audit_.reset();
   copies_.reset();
 }

@@ -91,6 +91,7 @@ class EventPaths {
   void measure_agent();
   void open_tap();
   Result<> open_audit();
+  Result<> open_statements(const EventTls& tls);
   void open_self_tests();
   std::vector<commit::Participant*> participants() const;
 
@@ -112,6 +113,7 @@ class EventPaths {
   std::vector<std::unique_ptr<relay::SelfTestSource>> self_tests_;
   std::unique_ptr<mirror::SpoolCopies> copies_;
   std::unique_ptr<tally::PathAudit> audit_;
+  std::unique_ptr<relay::Statements> statements_;  // null: the node has no TLS
   std::unique_ptr<Targets> targets_;
   std::unique_ptr<Receiver> receiver_;
 };

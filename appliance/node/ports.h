@@ -18,6 +18,7 @@
 #include "port/keyed_store.h"
 #include "port/loop.h"
 #include "port/network.h"
+#include "port/signatures.h"
 #include "service/agent/agent.h"
 #include "service/broker/broker.h"
 #include "service/events/line_server.h"
@@ -88,6 +89,8 @@ struct Ports {
   port::Kafka* kafka = nullptr;               // null: upstreams with this protocol cannot be opened
   port::Files* source_files = nullptr;        // for the agent, whose directories may hang; null: `files`
   DataLevel data_level = kCurrentLevel;       // at the start; Storage has the present one
+  /// Null: the node neither signs nor checks the statements of origins.
+  std::function<std::unique_ptr<port::Signatures>(std::shared_ptr<port::TlsContext>)> make_signatures{};
 };
 
 }  // namespace ph::node

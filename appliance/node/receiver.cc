@@ -102,7 +102,8 @@ Result<std::unique_ptr<Receiver>> Receiver::open(const ReceiverContext& context)
                                                  .tallies = context.tallies,
                                                  .commands = context.commands,
                                                  .clock = &context.storage.clock(),
-                                                 .former_routes = former_routes(context)}));
+                                                 .former_routes = former_routes(context),
+                                                 .statements = context.statements}));
     out->link_ = link.get();
     out->inputs_.push_back(std::move(link));
   }

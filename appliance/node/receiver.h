@@ -40,6 +40,7 @@ struct ReceiverContext {
   uint64_t incarnation = 0;  // a random number that differs in each run of the event plane
   port::TallySink* tallies = nullptr;
   relay::CommandSwitch* commands = nullptr;
+  relay::Statements* statements = nullptr;
 };
 
 class Receiver {

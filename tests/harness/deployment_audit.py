@@ -9,10 +9,10 @@ from harness.waiting import wait_until
 def audit(nodes):
     others = [word for node in nodes[1:] for word in ("--with", str(node.tables["api"]["socket"]))]
     done = nodes[0].command("audit", "--path", "--json", "-c", str(nodes[0].config_path), *others)
-    assert done.returncode in (0, 1) and done.stdout, done
+    assert done.returncode in (0, 1, 3) and done.stdout, done
     report = json.loads(done.stdout)
     assert report["missing"] == sum(row["missing"] for row in report["data"]), report
-    assert done.returncode == (1 if report["missing"] else 0), done
+    assert done.returncode == (1 if report["missing"] else 3 if report["state"] == "unknown" else 0), done
     return report
 
 

@@ -50,7 +50,7 @@ def test_a_shop_reaches_the_applications_but_not_another_shop(shops, path):
     expect(door, b"open")
     assert denied(dc) == len(sent)
     wait_alarm(dc, "commands_denied", "send_commands")
-    dc.wait_log(f"command_denied sender={'relay' if path == 'untrusted relay' else 'shop-2'} gateway=shop-1 topic={DOOR}")
+    dc.wait_log(f"command_denied sender=shop-2 gateway=shop-1 topic={DOOR}")
 
 
 def test_a_response_is_no_refusal_and_returns_only_to_a_replacement(shops):
@@ -135,12 +135,12 @@ def test_a_grant_covers_its_topics_and_only_the_peers_own_messages(shops):
     send(office, DOOR, b"granted")
     grant(dc, SHOPS, {**HQ, "relays": ["*"]})
     send(shops.client(behind), DOOR, b"behind a trusted relay")
-    grant(dc, {"name": "shop-2", "node_id": behind.status()["node_id"], "send_commands": [DOOR]}, SHOPS,
+    grant(dc, {"name": "shop-2", "send_commands": [DOOR]}, SHOPS,
           {"name": "hq", "relays": ["*"]})
-    send(shops.client(behind), DOOR, b"granted by its id")
+    send(shops.client(behind), DOOR, b"granted by its name")
     send(office, DOOR, b"withdrawn")
     send(application, DOOR, b"last")
-    expect(door, b"granted", b"granted by its id", b"last")
+    expect(door, b"granted", b"granted by its name", b"last")
     assert denied(dc) == 4
 
 

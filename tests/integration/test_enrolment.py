@@ -161,6 +161,20 @@ def test_a_stolen_gateway_loses_its_link_to_a_relay(shops):
     assert certificates(manager)["shop-1"]["key"] != before
 
 
+def test_a_relay_that_has_not_heard_of_a_revocation_is_no_way_round_it(shops):
+    manager = shops.add_manager().start()
+    relay = shops.add_relay(poll="3m").start()
+    stolen, honest = (shops.add_gateway(name, via=relay).start() for name in ("shop-1", "shop-2"))
+    shops.write(stolen, honest)
+    shops.check_delivered()
+    must(manager, "fleet", "revoke", "shop-1")
+    shops.write(stolen)
+    wait_alarm(manager, "origin_revoked", "revoked")
+    shops.write(honest)
+    wait_until(lambda: len(shops.received()) >= 300, 60, manager.status)
+    holds_for(lambda: len(shops.received()) == 300, 1)
+
+
 def test_a_replacement_revokes_the_old_machine(shops):
     shops.add_manager().start()
     old = shops.add_gateway("shop-1").start()

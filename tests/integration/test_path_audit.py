@@ -12,6 +12,7 @@ from harness.cluster_admin import add_receivers
 from harness.deployment_audit import audit
 from harness.node import UnixConnection
 from harness.path_audit import deliver, has_row, wipe
+from harness.relayed import wait_rows
 from harness.reloads import changed, reload
 from harness.pki import Pki
 from harness.waiting import wait_until
@@ -165,11 +166,13 @@ def test_each_member_answers_for_its_cluster_and_the_alarm_needs_no_command(net,
 def test_a_relay_without_the_right_to_relay_gives_no_answer_until_it_is_trusted(net, replaced):
     pki = Pki(net, "pki")
     dc = net.node("dc", receiver={}, routes=[{"name": "all", "to": ["files"]}], tls=pki.issue("dc"))
-    relay = net.relay("relay", [dc], tls=pki.issue("relay"))
-    edge = net.edge("edge", [relay], tls=pki.issue("edge"))
+    relay = net.node("relay", receiver={"dir": None, "tls": False}, upstreams={"far": [dc.link]}, tls=pki.issue("relay"),
+                     routes=[{"name": "all", "to": ["far"]}])
+    edge = net.edge("edge", [relay])  # without TLS, it signs no statement
     net.start()
     deliver(edge, 20)
-    assert "relays" in has_row([dc], state="unknown", taken=None, arrived=20)["reason"]
+    wait_rows(dc, {relay.status()["node_id"]: ("unknown", 20, 0), "edge": ("unknown", 0, 0)})
+    assert all("valid statement" in row["reason"] for row in audit([dc])["data"])  # once
     if replaced:
         wipe(relay)
     reload(dc, changed(dc.tables, {"receiver": {"peer": [{"name": "relay", "relays": ["*"]}]}}))

@@ -3,7 +3,8 @@
 // then bytes; "span" is varint first, varint length (> 0); "list" is a varint count, then the elements.
 //
 //   1 HELLO    u16 protocol_min, u16 protocol_max, 16 node, sized name, sized site, sized target, u64 incarnation,
-//              u64 channel, attempt, features, i64 wall time (ms since the epoch)
+//              u64 channel, attempt, features, i64 wall time (ms since the epoch); then, each with its feature bit:
+//              sized onward, sized statements
 //   2 REFUSE   sized reason
 //   3 RESUME   list of { u64 stream, settled, far }
 //   4 RESUMED  list of { u64 stream, settled, highest, list of span accepted, list of span far, list of reject };
@@ -34,6 +35,7 @@
 //  28 CHANNEL  id, sized body
 //  29 COMPARE  sized body
 //  31 PARK     u64 stream, list of sized category
+//  40 STATEMENT  see statement.h
 //   route      sized route, sized upstream, list of { sized node, sized site }, u8 state (unknown ones: connecting),
 //              sized cause, waiting bytes, waiting events, events a minute, lag (ms), time to drain (ms + 1; 0: none)
 //   entry      sized filter, list of sized site (at most kHopsMax)
@@ -149,6 +151,7 @@ Type put(std::string& out, const Hello& f) {
   put_varint(out, f.features);
   put_fixed(out, to_unix_ms(f.wall_time));
   if (f.features & features::onward) put_sized(out, std::string_view(f.onward).substr(0, kReasonMax));
+  if (f.features & features::statements) put_sized(out, std::string_view(f.statements).substr(0, kTextMax));
   return Type::hello;
 }
 Type put(std::string& out, const Refuse& f) {
@@ -423,6 +426,7 @@ void get(Reader& r, Hello& f, bool& good) {
   f.features = r.varint();
   f.wall_time = from_unix_ms(r.fixed<int64_t>());
   if ((f.features & features::onward) && !r.at_end()) f.onward = get_text(r);
+  if ((f.features & features::statements) && !r.at_end()) f.statements = get_text(r);
   if (f.protocol_min > f.protocol_max) good = false;
 }
 void get(Reader& r, Refuse& f, bool&) {

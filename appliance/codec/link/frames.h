@@ -81,6 +81,10 @@ inline constexpr uint64_t commands = 1 << 16;    // receivers only: the node res
 inline constexpr uint64_t details = 1 << 17;     // receiver: stores blocks of version 4; sender: uses COMPARE
 inline constexpr uint64_t park = 1 << 18;        // receiver: uses PARK; sender: wants HOLD for a denied category
 inline constexpr uint64_t onward = 1 << 19;      // receivers only: HELLO.onward
+// Receivers only: HELLO.statements; the node uses STATEMENT (statement.h).
+inline constexpr uint64_t statements = 1 << 24;
+inline constexpr uint64_t relay =
+    1 << 25;  // receivers only: the node has links onward, and wants the sender's STATEMENT
 }  // namespace features
 
 struct Hello {
@@ -98,6 +102,8 @@ struct Hello {
   uint64_t features = 0;
   WallTime wall_time{};
   std::string onward{};  // with features::onward: port::TallySink::onward()
+  // With features::statements: the FNV-1a hashes (u64) of the statements that the sender need not send.
+  std::string statements{};
   bool operator==(const Hello&) const = default;
 };
 struct Refuse {

@@ -258,7 +258,7 @@ const Table<Peer>& peer_table() {
   static const Table<Peer> table(
       "receiver.peer", true,
       "Rights of the nodes that send events over TLS; the first table with a matching name applies. Without a table, "
-      "a node may send every category, and the events that it relays count as its own. A reload applies changes.",
+      "a node may send every category, and relay the nodes that have signed for it. A reload applies changes.",
       {
           text("name", &Peer::name,
                "Pattern for certificate names (CN); * matches any characters. A certificate without a role "
@@ -271,13 +271,13 @@ const Table<Peer>& peer_table() {
                 "Default: all.")
               .like("[\"clicks\", \"app_*\"]"),
           texts("topics", &Peer::topics,
-                "Topic filters for the MQTT messages that the peer may send, also through a trusted relay; others wait "
+                "Topic filters for the MQTT messages that the peer may send, also through a relay; others wait "
                 "at their sender. {node} stands for the name in its certificate. Default: all.")
               .like("[\"shops/{node}/#\"]"),
           texts("relays", &Peer::relays,
-                "Origins whose events the peer may relay: \"*\" for all, patterns for certificate names that have "
-                "connected to this node, or node ids. An event that two such peers bring is stored once. Events of "
-                "other origins count as events of the peer, so a second copy is not recognized.")
+                "Origins for which the peer is trusted without their signed statement, and whose `send_commands` it "
+                "may use: \"*\" for all, patterns for certificate names that have connected to this node, or node "
+                "ids. Default: it relays only the nodes that have signed for it.")
               .like("[\"*\"]"),
           texts("commands", &Peer::commands,
                 "Topic filters of this node's broker that the peer may get over its link, also through a relay. {node} "

@@ -22,7 +22,7 @@ namespace {
 
 constexpr uint64_t kConfirmationMs = 7'000;  // more than the interval of tallies
 constexpr std::string_view kAdopted =
-    "a relay has brought events of origins that it may not relay; name them in `relays` of its [[receiver.peer]]";
+    "a relay has brought events without a valid statement of their origin, so they are stored as its own";
 constexpr std::string_view kInherited =
     "a relay has lost its data before its first tally came here. Either these events were lost with it, or this "
     "receiver is newer than they are";

@@ -313,13 +313,24 @@ const char* TlsMaterial::refusal_of(const TlsPeer& peer, int suite, const securi
   }
   if (peer.certificates.empty())
     return requires_certificates_ || !has_certificate_ ? "the peer has no certificate or key" : nullptr;
-  if (std::ranges::any_of(peer.certificates, [&](uint64_t hash) { return revocations_.certificates.contains(hash); }))
-    return "the peer's certificate is revoked";
-  if (!anchors_.contains(peer.anchor) || (!required_issuers_.empty() && !required_issuers_.contains(peer.issuer)))
-    return "the peer's CA is not trusted any more";
+  if (lists_as_revoked(peer)) return "the peer's certificate is revoked";
+  if (!trusts_authority_of(peer)) return "the peer's CA is not trusted any more";
+  return has_expired(peer) ? "the peer's certificate has expired" : nullptr;
+}
+
+bool TlsMaterial::lists_as_revoked(const TlsPeer& peer) const {
+  return std::ranges::any_of(peer.certificates,
+                             [&](uint64_t hash) { return revocations_.certificates.contains(hash); });
+}
+
+bool TlsMaterial::trusts_authority_of(const TlsPeer& peer) const {
+  return anchors_.contains(peer.anchor) && (required_issuers_.empty() || required_issuers_.contains(peer.issuer));
+}
+
+bool TlsMaterial::has_expired(const TlsPeer& peer) const {
   auto now = std::chrono::floor<std::chrono::seconds>(wall_now());
   if (takes_proven_time(peer)) now = std::min(now, fleet_.trust->time().value_or(now));
-  return peer.valid_until < now && !fleet_.ignores_dates ? "the peer's certificate has expired" : nullptr;
+  return peer.valid_until < now && !fleet_.ignores_dates;
 }
 
 std::vector<ExpiringList> TlsMaterial::expiring_lists(WallTime now) const {

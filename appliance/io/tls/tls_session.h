@@ -25,6 +25,8 @@ namespace ph::io {
 inline constexpr size_t kTlsWriteMax = 4 * kTlsRecordMax;
 
 class TlsMaterial {
+  friend class TlsSignatures;
+
  public:
   static Result<std::shared_ptr<const TlsMaterial>> load(const TlsOptions& options);
 
@@ -84,6 +86,9 @@ class TlsMaterial {
   };
 
   bool takes_proven_time(const TlsPeer& peer) const;
+  bool lists_as_revoked(const TlsPeer& peer) const;
+  bool trusts_authority_of(const TlsPeer& peer) const;
+  bool has_expired(const TlsPeer& peer) const;
   void watch_authorities(const mbedtls_x509_crt* first, const std::string& file);
   Result<> read_files(const TlsOptions& options);
   Result<> add_issuers(const std::vector<std::string>& issuers);

@@ -356,6 +356,10 @@ constexpr AlarmKind kAlarmKinds[] = {
      "The node lacks the routes of another node, or cannot write its journal. It acknowledges no messages.",
      "Start the node that `posthouse cluster status` names, or remove it with `posthouse cluster force-leave`. For the "
      "journal, free space or repair the disk."},
+    {"origin_revoked", Severity::error,
+     "A relay brings events of a node whose certificate is revoked. They wait there.",
+     "Revoke it at the relay, too. If the node is still yours, give it a new certificate, and its events arrive. "
+     "Otherwise release them with a table [[receiver.peer]] that gives its `node_id` to another name."},
     {"orphaned_bytes_lost", Severity::error,
      "Source files were deleted while they waited for a target that their route no longer has.",
      "If the lines are needed, configure the target, and write them again. Then run `posthouse alarms resolve "

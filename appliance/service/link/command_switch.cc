@@ -6,6 +6,7 @@
 #include "base/limits.h"
 #include "base/printable.h"
 #include "base/utf8.h"
+#include "codec/event/origin_name.h"
 #include "codec/event/passed_nodes.h"
 #include "service/link/peers.h"
 
@@ -169,7 +170,8 @@ MqttTarget::Sender CommandSwitch::sender_of(const event::Block& block, std::stri
   const std::string_view name = certified.empty() ? reported_name(block.id.origin) : certified;
   MqttTarget::Sender out{.gateway = name.empty() ? 0 : fnv1a(name)};
   // If a relay is not trusted for a shop, the shop's events have the relay's id here. They must not get its grant.
-  const bool granted = !certified.empty() && event::entered_at_origin(block) && peers->may_command(certified, topic);
+  const bool granted = !certified.empty() && event::entered_at_origin(block) &&
+                       event::fits_origin_mark(block, certified) && peers->may_command(certified, topic);
   if (!granted) out.ungranted_sender = name.empty() ? block.id.origin.hex() : name.substr(0, link::Ask::kOriginMax);
   return out;
 }

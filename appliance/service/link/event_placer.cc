@@ -70,6 +70,15 @@ bool returns_own_value(const event::Block& block, const NodeId& self) {
          link::has_first_topic(block.stamp, value->message.topic);
 }
 
+/// A statement proves who has sent an event, but its relay could still have changed it, and must not get the origin's
+/// `send_commands`. That grant needs event::entered_at_origin(), which a second mark of the origin ends: here, at each
+/// later node, and under release 0.4.0. The marks of a summary are the way for its answer, and it is no command.
+void withhold_commands(event::Block& block) {
+  if (!event::entered_at_origin(block) || event::unwrap_summary(block)) return;
+  // If the list is full, the mark of the sender fails next, and the event is rejected.
+  (void)event::add_node(block, event::NodeMark(block.id.origin, block.node_name));
+}
+
 }  // namespace
 
 void PlacedEvents::end_here(link::Range at) {
@@ -243,7 +252,7 @@ void EventPlacer::place(const event::Block& block, link::Range at, PlacedEvents&
     if (test.category.empty()) return reject(placed, at, block.events, "its sender may not send this category");
     return place_unseen(test, at, placed);
   }
-  placed.adopting = !block.gap && options_.peers && !options_.peers->may_relay(sender, block.id.origin);
+  placed.adopting = !block.gap && options_.peers && !options_.peers->may_relay(sender, block);
   if (block.gap || !options_.peers) return place_unseen(block, at, placed);
   if (block.kind == event::BlockKind::message && !options_.peers->may_publish(sender, block, block.topic))
     return reject(placed, at, block.events,
@@ -257,6 +266,7 @@ void EventPlacer::place(const event::Block& block, link::Range at, PlacedEvents&
 void EventPlacer::place_certified(event::Block block, link::Range at, PlacedEvents& placed) {
   block.node_name = std::string(options_.peers->certified_name(placed.key.sender, block));
   if (placed.adopting) return adopt(block, at, placed);
+  if (!options_.peers->trusts(placed.key.sender, block.id.origin)) withhold_commands(block);
   place_unseen(block, at, placed);
 }
 
@@ -271,13 +281,14 @@ void EventPlacer::place_state(const event::Block& block, link::Range at, PlacedE
   if (!peers) return place_unseen(block, at, placed);
   if (const auto value = event::unwrap_value(block); value && !peers->may_publish(sender, block, value->message.topic))
     return placed.end_here(at);
-  placed.adopting = !peers->may_relay(sender, block.id.origin);
+  placed.adopting = !peers->may_relay(sender, block);
   place_certified(block, at, placed);
 }
 
 /// Stores an event as one of its sender, which may not relay the origin that the event names. Otherwise this node, and
 /// every node behind it, would take a later event of that origin for a duplicate.
 void EventPlacer::adopt(const event::Block& block, link::Range at, PlacedEvents& placed) {
+  if (options_.tallies) options_.tallies->adopting(placed.key.sender, block);
   event::Block own = block;
   // Without the mark of its origin, the event would pass for one of its sender, and get that node's `send_commands`.
   if (own.hops.empty()) event::add_site(own, placed.peer_site);

@@ -56,7 +56,8 @@ Result<std::unique_ptr<LinkInput>> LinkInput::open(const InputContext& context, 
 Result<> LinkInput::open_intake(const InputContext& context, const Parts& parts) {
   const settings::Receiver& from = *context.settings.receiver;
   if (from.tls.value_or(false)) {
-    peers_ = std::make_shared<Peers>(peer_rules(from), context.loop, context.store, context.committer, parts.desk);
+    peers_ = std::make_shared<Peers>(peer_rules(from), context.loop, context.store, context.committer, parts.desk,
+                                     parts.statements);
     PH_TRY(peers_->load());
   }
   if (context.files) {
@@ -111,7 +112,9 @@ Result<> LinkInput::open_server(const InputContext& context, const Parts& parts)
                             .gateways = &parts.gateways,
                             .desk = parts.desk,
                             .commands = parts.commands,
-                            .clock = parts.clock};
+                            .clock = parts.clock,
+                            .relays = std::ranges::count(context.settings.upstreams, settings::Protocol::link,
+                                                         &settings::Upstream::protocol) > 0};
   commands_ = parts.commands;
   if (commands_) commands_->use_peers(peers_);
   server_ = std::make_unique<LinkServer>(std::move(options), context.loop, context.network, *intake_, staging_.get());
@@ -124,14 +127,15 @@ void LinkInput::set_peers(const settings::Receiver& from) {
 
 std::vector<MetricValue> LinkInput::metrics() const {
   std::vector<MetricValue> out = values_of(intake_->counters());
-  for (const auto& more : {values_of(server_->stats()), values_of(staging_->stats())})
+  const StatementStats statements = peers_ && peers_->statements() ? peers_->statements()->stats() : StatementStats();
+  for (const auto& more : {values_of(server_->stats()), values_of(staging_->stats()), values_of(statements)})
     out.insert(out.end(), more.begin(), more.end());
   if (commands_) std::ranges::copy(values_of(commands_->stats()), std::back_inserter(out));
   const auto add = [&out](std::string_view key, const MetricFamily& family, uint64_t value) {
     out.push_back({key, family, {}, value});
   };
   add("adopted",
-      {"receiver_adopted_total", "Events stored as events of their sender, because it may not relay their origin."},
+      {"receiver_adopted_total", "Events stored as events of their relay, for lack of a statement of their origin."},
       intake_->adopted());
   add("streams", {"receiver_streams", "Streams of all senders."}, intake_->streams());
   add("held_streams", {"receiver_paused_streams", "Streams whose events are not accepted now."},
@@ -151,6 +155,9 @@ void LinkInput::add_conditions(Conditions& to) const {
   if (peers_) {
     for (const std::string& name : peers_->without_role()) add_missing_role(to, name);
     for (const std::string& name : peers_->without_table()) add_missing_table(to, name);
+    for (const std::string& node : peers_->revoked_origins())
+      to.push_back({"origin_revoked", "certificate " + printable(node),
+                    "it is revoked, so its events, and those that it has relayed, wait at the last relay"});
   }
   if (const std::string peers = shares_ ? shares_->refused() : ""; !peers.empty())
     to.push_back({"peer_categories_refused", "receiver.dir",

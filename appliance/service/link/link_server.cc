@@ -9,6 +9,7 @@
 #include "base/log.h"
 #include "codec/link/clock_frame.h"
 #include "codec/link/delta.h"
+#include "codec/link/statement.h"
 #include "core/security/peer_network.h"
 #include "service/link/command_outlet.h"
 #include "service/link/handshake.h"
@@ -67,6 +68,7 @@ class LinkServer::Session : public port::ConnectionHandler,
     // A peer without a certificate can only request one, and gets no facts about this node.
     if (connection_->peer().encrypted && connection_->peer().certificate_name.empty()) return;
     const std::string onward = server_.options_.tallies ? server_.options_.tallies->onward() : "";
+    Statements* const statements = server_.options_.peers ? server_.options_.peers->statements() : nullptr;
     send(link::Hello{.node = server_.options_.self,
                      .name = server_.options_.name,
                      .site = server_.options_.site,
@@ -80,10 +82,13 @@ class LinkServer::Session : public port::ConnectionHandler,
                                  (server_.options_.reports ? link::features::report : 0) |
                                  (server_.options_.commands ? link::features::commands : 0) |
                                  (server_.options_.tallies ? link::features::tally : 0) |
+                                 (statements ? link::features::statements : 0) |
+                                 (statements && server_.options_.relays ? link::features::relay : 0) |
                                  (onward.empty() ? 0 : link::features::onward) |
                                  (server_.options_.local_interest ? link::features::interest : 0),
                      .wall_time = server_.loop_.wall_now(),
-                     .onward = onward});
+                     .onward = onward,
+                     .statements = statements ? statements->known_of(connection_->peer().certificate_name) : ""});
   }
 
   port::Consumed on_data(port::Connection&, ByteView bytes) override {
@@ -102,10 +107,18 @@ class LinkServer::Session : public port::ConnectionHandler,
       if (closing_) break;
       // In steps, so that a long frame over a slow way is seen to move.
       if (decoded->consumed == 0) return {taken, std::min(decoded->wanted, bytes.size() - taken + kProgressStep)};
-      if (auto* frame = std::get_if<link::Frame>(&decoded->frame))
+      const ByteView whole = bytes.substr(taken, next->taken);
+      if (auto* frame = std::get_if<link::Frame>(&decoded->frame)) {
         on_frame(*frame, decoded->consumed);
-      else if (const auto reading = link::decode_clock(bytes.substr(taken, next->taken)))
+      } else if (const auto reading = link::decode_clock(whole)) {
         clock_.on_clock(*reading);
+      } else if (const auto body = link::statement_in(whole); body && got_.hello && keeps_node_id()) {
+        resuming_ = reports_.take_statement(hello_, *body, [this] {
+          resuming_ = false;
+          if (!closing_) read_on();
+        });
+        if (resuming_) connection_->pause_reading(true);
+      }
       memory_->finished(account_);
       deltas_.pass(*next);
       taken += next->taken;
@@ -540,7 +553,7 @@ class LinkServer::Session : public port::ConnectionHandler,
   std::unique_ptr<port::Connection> connection_;
   link::Hello hello_;
   ReportIntake reports_{{server_.options_.self, server_.options_.peers, server_.options_.reports,
-                         server_.options_.gateways, server_.options_.tallies}};
+                         server_.options_.gateways, server_.options_.tallies, &server_.loop_}};
   RequestIntake requests_;
   std::unique_ptr<CommandOutlet> commands_;  // null before the first CHANNEL
   link::DeltaReader deltas_;
@@ -558,7 +571,7 @@ class LinkServer::Session : public port::ConnectionHandler,
   bool closing_ = false;
   bool detached_ = false;
   bool flush_posted_ = false;
-  bool resuming_ = false;  // a RESUME waits for writes
+  bool resuming_ = false;  // a RESUME waits for writes, or others get their turn after a STATEMENT
   struct {
     bool due = false;                            // changes wait until the peer has read
     std::optional<std::set<std::string>> asked;  // categories for which the peer requested filters

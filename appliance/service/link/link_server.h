@@ -53,6 +53,7 @@ struct LinkServerOptions {
   RequestDesk* desk = nullptr;                // null: requests are refused
   CommandSwitch* commands = nullptr;          // null: senders open no channels
   const ElapsedClock* clock = nullptr;        // null: publish times are not converted
+  bool relays = false;                        // the node has links to further nodes
 };
 
 struct LinkServerStats {

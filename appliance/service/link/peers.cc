@@ -88,14 +88,30 @@ bool grants_filter(const PeerRule* rule, std::string_view name, std::string_view
 }  // namespace
 
 Peers::Peers(std::vector<PeerRule> rules, port::Loop& loop, port::KeyedStore& store, commit::Committer& committer,
-             const RequestDesk* desk)
+             const RequestDesk* desk, Statements* statements)
     : rules_(std::move(rules)),
       restricts_(std::ranges::any_of(rules_, is_restricted)),
       loop_(loop),
       store_(store),
       committer_(committer),
       desk_(desk),
+      statements_(statements),
       fixed_names_(fixed_names_of(rules_)) {}
+
+Peers::~Peers() {
+  if (statements_) statements_->set_admits(nullptr);
+}
+
+/// A certificate may sign for the node ids with which it could open a link here.
+void Peers::review_statements() {
+  if (!statements_) return;
+  statements_->set_admits([this](const NodeId& origin, const port::Signatures::Signer& signer) {
+    const std::string_view assigned = assigned_name(origin);
+    return signer.role != port::CertificateRole::client &&
+           (signer.role != port::CertificateRole::none || named(signer.name)) &&
+           (assigned.empty() || assigned == signer.name);
+  });
+}
 
 Result<> Peers::load() {
   Result<> outcome;
@@ -118,6 +134,7 @@ Result<> Peers::load() {
     owners_[*node] = {std::move(name), seen, rule};
     return true;
   }));
+  review_statements();
   return outcome;
 }
 
@@ -129,6 +146,8 @@ void Peers::configure(std::vector<PeerRule> rules) {
   for (auto& [node, owner] : owners_) owner.rule = rule_of(owner.name);
   std::erase_if(without_role_, [this](const auto& refused) { return named(refused.first); });
   without_table_.clear();  // a stream that is still held brings its name back
+  revoked_.clear();
+  review_statements();
 }
 
 bool Peers::named(std::string_view name) const {
@@ -141,12 +160,18 @@ std::vector<std::string> Peers::without_role() const {
 }
 
 void Peers::note_denial(const NodeId& sender, const event::Block& block) {
-  if (const std::string_view name = parties_of(sender, block).unlisted(); !name.empty())
+  if (const Statements::Held* const revoked = revocation_of(sender, block))
+    note_refused(revoked_, revoked->signer.name + " with the node id " + revoked->origin.hex(), loop_.now());
+  else if (const std::string_view name = parties_of(sender, block).unlisted(); restricts_ && !name.empty())
     note_refused(without_table_, std::string(name), loop_.now());
 }
 
 std::vector<std::string> Peers::without_table() const {
   return recently_refused(without_table_, loop_.now());
+}
+
+std::vector<std::string> Peers::revoked_origins() const {
+  return any_revoked() ? recently_refused(revoked_, loop_.now()) : std::vector<std::string>();
 }
 
 const PeerRule* Peers::rule_of(std::string_view name) const {
@@ -222,6 +247,11 @@ std::string_view Peers::owner(const NodeId& node) const {
 }
 
 std::string_view Peers::name_of(const NodeId& node) const {
+  const std::string_view assigned = assigned_name(node);
+  return assigned.empty() && statements_ ? statements_->name_of(node) : assigned;
+}
+
+std::string_view Peers::assigned_name(const NodeId& node) const {
   const auto fixed = fixed_names_.empty() ? fixed_names_.end() : fixed_names_.find(node.hex());
   return fixed == fixed_names_.end() ? owner(node) : fixed->second;
 }
@@ -233,7 +263,11 @@ bool Peers::may_command(std::string_view name, std::string_view topic) const {
 
 std::string_view Peers::certified_name(const NodeId& sender, const event::Block& block) const {
   const NodeId& origin = block.id.origin;
-  if (sender == origin || !may_relay(sender, origin)) return owner(sender);
+  if (sender == origin) return owner(sender);
+  if (!trusts(sender, origin)) {
+    const Statements::Proof proof = proof_of(sender, block);
+    return proof.name.empty() || proof.revoked ? owner(sender) : proof.name;
+  }
   // The relay's word comes first: there, a gateway can take the node id of another one that only connects here.
   const auto covers = [&](const std::string& mask) {
     return mask_matches(mask, block.node_name) || mask == origin.hex();
@@ -245,7 +279,7 @@ std::string_view Peers::certified_name(const NodeId& sender, const event::Block&
   return !known.empty() && event::fits_origin_mark(block, known) ? known : std::string_view();
 }
 
-/// The word of an untrusted relay about an origin proves nothing, so its events are still stored under its own name.
+/// The mere word of a relay about an origin proves nothing, so such events are stored under the relay's name.
 /// But it gains no more by it than the rights of a listed node, and the honest ones keep working without a table.
 Peers::Parties Peers::parties_of(const NodeId& sender, const event::Block& block) const {
   const auto found = owners_.find(sender);
@@ -253,7 +287,7 @@ Peers::Parties Peers::parties_of(const NodeId& sender, const event::Block& block
   const Owner& from = found->second;
   Parties out{from.name, from.name, from.rule, from.rule};
   if (sender == block.id.origin || from.edge) return out;
-  if (may_relay(sender, block.id.origin))
+  if (may_relay(sender, block))
     out.origin = certified_name(sender, block);
   else if (!block.node_name.empty() && event::fits_origin_mark(block, block.node_name))
     out.origin = block.node_name;
@@ -267,15 +301,17 @@ std::string_view Peers::Parties::unlisted() const {
 }
 
 bool Peers::origin_decides(const NodeId& sender, const event::Block& block) const {
-  if (!restricts_) return false;
+  if (!restricts()) return false;
   const PeerRule* const rule = parties_of(sender, block).of_sender;
-  if (rule && is_restricted(*rule)) return false;
-  return sender != block.id.origin || (rule && !rule->relays.empty());
+  if (rule && is_restricted(*rule) && !any_revoked()) return false;
+  return sender != block.id.origin || (rule && !rule->relays.empty()) ||
+         (statements_ && statements_->is_carrier(owner(sender)));
 }
 
 bool Peers::may_send(const NodeId& sender, const event::Block& block) const {
   // The report of a gap has no content, and a reject would hide the loss from the audit.
   const bool report = block.gap && !event::is_self_test(block) && !event::is_retained_state(block);
+  if (!report && revocation_of(sender, block)) return false;
   if (!restricts_ || report) return may_send(sender, block.category);
   const Parties parties = parties_of(sender, block);
   if (!parties.unlisted().empty()) return block.kind == event::BlockKind::message && !block.gap;
@@ -285,11 +321,12 @@ bool Peers::may_send(const NodeId& sender, const event::Block& block) const {
 bool Peers::may_publish(const NodeId& sender, const event::Block& block, std::string_view topic) const {
   if (!restricts_) return true;
   const Parties parties = parties_of(sender, block);
-  if (parties.origin.empty() || may_relay(sender, block.id.origin))
+  if (parties.origin.empty() || trusts(sender, block.id.origin))
     return grants_topic(parties.sender, parties.origin, topic);
-  // {node} in the table of an untrusted relay is that relay, whatever origin it names.
-  return parties.unlisted().empty() && grants_filter(parties.of_sender, parties.sender, topic) &&
-         grants_filter(parties.of_origin, parties.origin, topic);
+  // {node} in the table of an untrusted relay is that relay, and also an origin that has proven its name.
+  const bool of_sender = grants_filter(parties.of_sender, parties.sender, topic) ||
+                         (may_relay(sender, block) && grants_filter(parties.of_sender, parties.origin, topic));
+  return parties.unlisted().empty() && of_sender && grants_filter(parties.of_origin, parties.origin, topic);
 }
 
 bool Peers::grants_topic(std::string_view sender, std::string_view origin, std::string_view topic) const {
@@ -303,7 +340,38 @@ bool Peers::grants_topic(std::string_view sender, std::string_view origin, std::
          grants_filter(parties.of_origin, origin, topic);
 }
 
-bool Peers::may_relay(const NodeId& sender, const NodeId& origin) const {
+Statements::Proof Peers::proof_of(const NodeId& sender, const NodeId& origin) const {
+  const auto from = statements_ && sender != origin ? owners_.find(sender) : owners_.end();
+  if (from == owners_.end() || from->second.edge) return {};
+  return statements_->proof(from->second.name, origin);
+}
+
+/// A stolen gateway can sign for the id of a node that this one does not know yet. The events of that node must neither
+/// get its name nor share its revocation, so the first relay has to have seen the same name.
+Statements::Proof Peers::proof_of(const NodeId& sender, const event::Block& block) const {
+  const Statements::Proof proof = proof_of(sender, block.id.origin);
+  return !proof.name.empty() && event::fits_origin_mark(block, proof.name) ? proof : Statements::Proof();
+}
+
+const Statements::Held* Peers::revocation_of(const NodeId& sender, const event::Block& block) const {
+  return any_revoked() ? proof_of(sender, block).revoked : nullptr;
+}
+
+bool Peers::may_relay(const NodeId& sender, const event::Block& block) const {
+  if (trusts(sender, block.id.origin)) return true;
+  const Statements::Proof proof = proof_of(sender, block);
+  return !proof.name.empty() && !proof.revoked;
+}
+
+port::TallySink::Permit Peers::may_speak_for(const NodeId& sender, const NodeId& origin, std::string_view name) const {
+  using Permit = port::TallySink::Permit;
+  const Statements::Proof proof = proof_of(sender, origin);
+  if (!proof.name.empty() && proof.name.substr(0, link::Report::kNameMax) == name)
+    return proof.revoked ? Permit::denied : Permit::granted;
+  return trusts(sender, origin) ? Permit::granted : Permit::unproven;
+}
+
+bool Peers::trusts(const NodeId& sender, const NodeId& origin) const {
   if (sender == origin) return true;
   const auto it = owners_.find(sender);
   if (it == owners_.end() || !it->second.rule || it->second.edge) return false;
@@ -323,7 +391,7 @@ std::string Peers::test_category(const NodeId& sender, const event::Block& test)
   const Parties parties = parties_of(sender, test);
   std::string route = test.category;
   const size_t word = route.find(event::kSelfTest);
-  if (word == route.npos) return {};
+  if (word == route.npos || revocation_of(sender, test)) return {};
   route.replace(word, event::kSelfTest.size(), "*");
   for (const PeerRule* const rule : {parties.of_origin, parties.of_sender})
     for (std::string allowed : rule ? rule->categories : std::vector<std::string>()) {

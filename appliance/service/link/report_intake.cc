@@ -10,6 +10,7 @@ namespace ph::relay {
 namespace {
 
 constexpr size_t kDeniedFlowsMax = 16;  // with more, any change of the rules may permit one
+constexpr int kPauseAfterRefusal = 10;  // times the duration of the check
 
 }  // namespace
 
@@ -20,7 +21,7 @@ bool ReportIntake::take(const link::Hello& sender, link::Report report, Instant 
     report.hops = 0;
     contact_at_ = now;
     if (parts_.gateways) parts_.gateways->reported(report, {}, now);
-  } else if (!parts_.peers || parts_.peers->may_relay(sender.node, report.origin)) {
+  } else if (!parts_.peers || parts_.peers->may_speak_for(sender.node, report.origin, report.name) == Permit::granted) {
     report.hops = std::max<uint8_t>(report.hops, 1);
     list_relayed(sender, report, now);
   } else {
@@ -31,24 +32,56 @@ bool ReportIntake::take(const link::Hello& sender, link::Report report, Instant 
   return parts_.reports && parts_.reports->receive(sender.node, std::move(report), now);
 }
 
-bool ReportIntake::permits(const link::Hello& sender, const NodeId& origin, std::string_view category) const {
-  return !parts_.peers ||
-         (parts_.peers->may_relay(sender.node, origin) && parts_.peers->may_send(sender.node, category));
+ReportIntake::Permit ReportIntake::permit(const link::Hello& sender, const NodeId& origin, std::string_view name,
+                                          std::string_view category) const {
+  if (!parts_.peers) return Permit::granted;
+  return parts_.peers->may_send(sender.node, category) ? parts_.peers->may_speak_for(sender.node, origin, name)
+                                                       : Permit::denied;
+}
+
+bool ReportIntake::take_statement(const link::Hello& sender, ByteView body, port::Task go_on) {
+  Statements* const statements = parts_.peers && parts_.loop ? parts_.peers->statements() : nullptr;
+  if (!statements) return false;
+  const uint64_t checked = statements->stats().statements_checked;
+  const Instant begin = parts_.loop->exact_now();
+  const bool taken = statements->take(sender.name, body,
+                                      [&](const NodeId& origin) { return parts_.peers->trusts(sender.node, origin); });
+  if (!taken && !statements_revision_) statements_revision_ = parts_.peers->revision();
+  if (statements->stats().statements_checked == checked) return false;
+  if (!pause_) pause_ = parts_.loop->make_timer();
+  pause_->start((parts_.loop->exact_now() - begin) * (taken ? 1 : kPauseAfterRefusal), std::move(go_on));
+  return true;
+}
+
+/// The statement may also be one of an earlier connection, which this one has left out.
+bool ReportIntake::misses_statements(const link::Hello& sender) {
+  if (statements_revision_) return *statements_revision_ != parts_.peers->revision();
+  const Statements* const statements = parts_.peers ? parts_.peers->statements() : nullptr;
+  if (statements && statements->has_refused(sender.name)) statements_revision_ = parts_.peers->revision();
+  return false;
 }
 
 bool ReportIntake::misses_tallies(const link::Hello& sender) {
+  if (misses_statements(sender)) return true;
   if (denied_flows_.empty() || std::exchange(denied_revision_, parts_.peers->revision()) == parts_.peers->revision())
     return false;
-  return denied_flows_.size() == kDeniedFlowsMax ||
-         std::ranges::any_of(denied_flows_, [&](const auto& flow) { return permits(sender, flow.first, flow.second); });
+  return denied_flows_.size() == kDeniedFlowsMax || std::ranges::any_of(denied_flows_, [&](const auto& flow) {
+           const auto& [origin, name, category] = flow;
+           return permit(sender, origin, name, category) == Permit::granted;
+         });
 }
 
 bool ReportIntake::take(const link::Hello& sender, const link::Tally& tally) {
-  const auto admits = [&](const NodeId& origin, std::string_view category) {
-    if (permits(sender, origin, category)) return true;
+  const auto admits = [&](const NodeId& origin, std::string_view name, std::string_view category) {
+    const Permit out = permit(sender, origin, name, category);
+    if (out == Permit::granted) {
+      if (!denied_flows_.empty() && denied_flows_.size() < kDeniedFlowsMax)
+        denied_flows_.erase({origin, std::string(name), std::string(category)});
+      return out;
+    }
     if (denied_flows_.empty()) denied_revision_ = parts_.peers->revision();
-    if (denied_flows_.size() < kDeniedFlowsMax) denied_flows_.emplace(origin, category);
-    return false;
+    if (denied_flows_.size() < kDeniedFlowsMax) denied_flows_.emplace(origin, name, category);
+    return out;
   };
   const auto is_sender = [&](const NodeId& node) {
     return node == sender.node || (parts_.peers && parts_.peers->owner(node) == parts_.peers->owner(sender.node));
@@ -65,7 +98,9 @@ bool ReportIntake::take(const link::Hello& sender, const link::Ask& announcement
   event::Block claim;
   claim.id.origin = *origin;
   claim.node_name = announcement.origin;
-  if (parts_.peers && parts_.peers->certified_name(sender.node, claim) != announcement.origin) return false;
+  if (parts_.peers && (parts_.peers->certified_name(sender.node, claim) != announcement.origin ||
+                       parts_.peers->may_speak_for(sender.node, *origin, announcement.origin) == Permit::denied))
+    return false;
   if (*origin != parts_.self)
     parts_.gateways->announced(fleet::clean_name(announcement.origin), {body->upstream, body->topic});
   return true;

@@ -22,7 +22,7 @@ struct RequestDesk {
   std::function<bool(const std::string& name)> name_revoked = [](const std::string&) { return false; };
   /// Notes that a peer has proven a certificate of the fleet's issuer.
   std::function<void(const std::string& name, const std::string& key)> seen = [](const auto&, const auto&) {};
-  uint64_t revocation_changes = 0;  // after each change, open links are checked again
+  uint64_t revocation_changes = 0;  // or reloads; after each, open links and statements are checked again
 
   SharedRateBucket strangers;  // requests of connections without a certificate
   uint64_t refused = 0;        // requests without the right, or beyond a limit

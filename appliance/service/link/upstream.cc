@@ -197,6 +197,10 @@ class Upstream::Link : public port::ConnectionHandler {
       peer_site_ = hello->site;
       peer_ = event::NodeMark(hello->node, hello->name);
       features_ = hello->features;
+      if (up_.statements_)
+        up_.statements_->connected(index_, *hello, *connection_, [this](const NodeId& origin) {
+          if (up_.options_.tallies) up_.options_.tallies->repeat(address(), origin);
+        });
       reporter_.emplace(Reporter::Options{up_.options_.schedule.metered, up_.options_.compress != link::Compress::none},
                         *hello, *connection_, up_.loop_);
       if (up_.options_.tallies) up_.options_.tallies->connected(address(), *hello);
@@ -294,6 +298,7 @@ class Upstream::Link : public port::ConnectionHandler {
     if (reporter_) idle_limit_.broke(std::min(up_.loop_.now() - input_at_, reporter_->heartbeat()), up_.loop_.now());
     if (reporter_ && !up_.stopped_ && has_successor()) up_.on_failover();
     reporter_.reset();
+    if (up_.statements_) up_.statements_->disconnected(index_);
     commands_.reset();
     up_.far_check_->disconnected(index_);
     up_.link_ended(place());
@@ -500,6 +505,7 @@ void Upstream::pull() {
     if (options_.renewed_ids && sources_[i] != resender_.get()) options_.renewed_ids->apply(*batch);
     *batch = without_loops(std::move(*batch), nodes(), looped_[i]);
     parking_.offered(i, *batch);
+    if (statements_) statements_->offered(*batch);
     sender_->offer(
         i, {batch->stream, batch->first, batch->last, batch->events, std::move(batch->packed), batch->fingerprint},
         loop_.now());

@@ -31,6 +31,7 @@
 #include "service/link/requester.h"
 #include "service/link/resender.h"
 #include "service/link/source_turns.h"
+#include "service/link/statement_sender.h"
 
 namespace ph::relay {
 
@@ -112,6 +113,10 @@ class Upstream final : public UpstreamOutput {
     commands_ = &commands;
     inbox_ = inbox;
   }
+  /// Call it before start(). `statements` must outlive the upstream.
+  void use_statements(Statements& statements, StatementSender::Options options) {
+    statements_ = std::make_unique<StatementSender>(statements, std::move(options), options_.window_bytes);
+  }
   /// Sends the tallies that are due, on the first connection to each receiver. Call it each second.
   void send_tallies(bool before_batch = false);
   /// Sends the tallies and reports that wait for a packet with events.
@@ -147,7 +152,8 @@ class Upstream final : public UpstreamOutput {
   /// By address: the connection that requests filters; SIZE_MAX: none. Responses on several connections would have no
   /// defined order.
   std::vector<size_t> askers_;
-  std::unique_ptr<Requester> requester_;  // null before the first request
+  std::unique_ptr<Requester> requester_;         // null before the first request
+  std::unique_ptr<StatementSender> statements_;  // null: the node has no TLS
   std::unique_ptr<port::Timer> timer_;
   std::unique_ptr<port::Timer> rate_timer_;
   CommandSwitch* commands_ = nullptr;

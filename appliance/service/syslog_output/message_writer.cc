@@ -141,8 +141,9 @@ std::string SyslogMessageWriter::frames_of(const post::Request& request) const {
   std::string out, buffer;
   for (const post::Piece& piece : request.pieces) {
     const event::Block& block = piece.entry->block;
-    // Behind a relay that is not trusted, the node is that relay. The site still tells where the event is from.
-    const bool relayed = !event::marks_of(block).empty() && !event::entered_at_origin(block);
+    // The node of an adopted event is its relay. The site still tells where the event is from.
+    const ByteView first = event::marks_of(block).substr(0, event::NodeMark::kIdSize);
+    const bool relayed = !event::NodeMark(block.id.origin).text().starts_with(first);
     const ByteView node = relayed ? ByteView() : envelope::node_of(block, options_.here);
     const Header common{
         .time = to_rfc3339(block.accepted_at),

@@ -189,6 +189,24 @@ void Auditor::changed(const Flow& flow) {
   first_ms = std::min(first_ms, record->first_ms);
 }
 
+void Auditor::set_unproven(const Tally& tally, const std::string& sender) {
+  const std::pair key(tally.flow(), sender);
+  const bool is_new = !unproven_.contains(key);
+  if (targets_of_(tally.category).here.empty() || (is_new && unproven_.size() == kUnprovenMax)) return;
+  unproven_changed_ = unproven_changed_ || is_new;
+  const Hop& origin = tally.hops.front();
+  Row& row = unproven_[key];
+  row.flow = key.first;
+  row.origin = origin.name;
+  row.taken = row.unknown = origin.sent + origin.queued + sum(origin.drops);
+  row.tally_ms = tally.made_ms;
+  row.reason = sender + " brings no valid statement of this origin, so its events are stored as those of " + sender;
+}
+
+void Auditor::end_unproven(const Flow& flow, const std::string& sender) {
+  if (!unproven_.empty() && unproven_.erase({flow, sender}) > 0) unproven_changed_ = true;
+}
+
 /// Two nodes may have one name, so this only turns "on the way" into "unknown".
 bool Auditor::is_replaced(const View& view) const {
   if (view.tallies.empty()) return false;
@@ -232,13 +250,14 @@ std::optional<Row> Auditor::compare_flow(const Flow& flow, const std::vector<con
 
 void Auditor::update() {
   forget_arrivals(loop_.now() - RecentArrivals::kKept);
-  if (changed_.empty()) return;
+  if (!std::exchange(unproven_changed_, false) && changed_.empty()) return;
   compare_changed();
   if (sum_up_adoption()) compare_changed();
 }
 
-/// Before a relay is trusted, its events are stored under its own id. They may be of any origin behind it. But if the
-/// origins of a category together lack exactly as many, each has got all of its own here.
+/// Without a statement, the events of a relay are stored under its own id. They may be of any origin behind it. But if
+/// the origins of a category together lack exactly as many, each has got all of its own here. That needs all origins:
+/// the 100 events of an old gateway must not stand in for 100 that a new one has lost.
 bool Auditor::sum_up_adoption() {
   if (book_.total(Count::adopted) == 0) return false;
   std::map<std::string, uint64_t, std::less<>> unexplained;
@@ -249,6 +268,7 @@ bool Auditor::sum_up_adoption() {
   std::set<std::string, std::less<>> explained;
   for (const auto& [category, events] : unexplained)
     if (events == 0) explained.insert(category);
+  for (const auto& [key, row] : unproven_) explained.erase(std::string(category_of(row.flow)));
   if (explained == adopted_arrived_) return false;
   adopted_arrived_ = std::move(explained);
   for (const auto& [flow, entry] : book_.entries())
@@ -279,6 +299,7 @@ std::vector<Row> Auditor::compare_all(const std::vector<View>& others) {
   update();
   for (const auto& [flow, row] : rows_)
     if (!shared.contains(flow)) out.push_back(row);
+  for (const auto& [key, row] : unproven_) out.push_back(row);
   return out;
 }
 
@@ -321,6 +342,12 @@ std::vector<std::string> Auditor::resolve(std::string_view code, std::string_vie
     for (Finding& finding : records_.change(flow).findings) close_unverified(finding);
     changed(flow);
   }
+  std::erase_if(unproven_, [&](const auto& entry) {
+    const std::string subject = "origin " + origin_name(entry.second);
+    if (code != kUnconfirmedAlarm || (!about.empty() && about != subject)) return false;
+    if (std::ranges::count(ended, subject) == 0) ended.push_back(subject);
+    return true;
+  });
   update();
   return ended;
 }

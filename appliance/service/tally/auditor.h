@@ -32,14 +32,18 @@ using TargetsOf = std::function<const RouteTargets&(std::string_view category)>;
 
 class Auditor {
  public:
-  static constexpr size_t kRunsMax = 65'536;  // of recent arrivals; beyond it, a flow is exact only in its pauses
-  static constexpr size_t kAlarmsMax = 20;    // one more stands for all further origins
+  static constexpr size_t kRunsMax = 65'536;    // of recent arrivals; beyond it, a flow is exact only in its pauses
+  static constexpr size_t kUnprovenMax = 4096;  // rows; further ones would not change the answer
+  static constexpr size_t kAlarmsMax = 20;      // one more stands for all further origins
 
   /// The referenced objects outlive the auditor.
   Auditor(Books& books, Records& records, port::Loop& loop, std::string node_name, TargetsOf targets_of);
 
   void arrived(const event::Block& block, uint64_t events, port::TallySink::Arrival arrival);
   void changed(const Flow& flow);
+  /// Shows a flow as unknown, because nothing proves that the sender of its tally carries its origin.
+  void set_unproven(const Tally& tally, const std::string& sender);
+  void end_unproven(const Flow& flow, const std::string& sender);
   /// Compares the flows that have changed.
   void update();
 
@@ -90,6 +94,8 @@ class Auditor {
   std::map<Flow, std::vector<View>> members_;
   std::set<Flow> changed_;
   std::map<Flow, Row> rows_;
+  std::map<std::pair<Flow, std::string>, Row> unproven_;  // by flow and sender; each connection brings them again
+  bool unproven_changed_ = false;
   std::set<Flow> alarmed_;
   std::set<std::string, std::less<>> adopted_arrived_;  // categories, as in Circumstances
   bool any_changed_ = false;

@@ -51,6 +51,14 @@ void Outbox::connected(const std::string& address, const link::Hello& hello) {
     for (const auto& [path, slot] : slots) due.keys.emplace(flow, path);
 }
 
+void Outbox::repeat(const std::string& address, const NodeId& origin) {
+  const auto due = due_.find(address);
+  if (due == due_.end()) return;
+  for (auto it = slots_.lower_bound(Flow(origin.bytes())); it != slots_.end() && it->first.starts_with(origin.bytes());
+       ++it)
+    for (const auto& [path, slot] : it->second) due->second.keys.emplace(it->first, path);
+}
+
 void Outbox::history_changed() {
   parts_.history.changed_ms = std::max(parts_.history.changed_ms + 1, parts_.books.now_ms());
   parts_.records.write_upstreams();

@@ -44,6 +44,7 @@ class Outbox final : public port::TallySource {
   void bound_untraced();
 
   void connected(const std::string& address, const link::Hello& hello) override;
+  void repeat(const std::string& address, const NodeId& origin) override;
   std::optional<std::string> next(const std::string& address) override;
 
  private:

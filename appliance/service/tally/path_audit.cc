@@ -114,9 +114,29 @@ void PathAudit::distribute_changes() {
   }
 }
 
-/// Adds the events that the last relay of a tally has brought before it was trusted, also under an earlier id.
+/// `sender` is a name for a limit, so that it outlasts the disk of its relay, and an id for the note of an adoption.
+std::optional<Bounds>& PathAudit::adopted_of(const Flow& flow, ByteView sender) {
+  if (adopted_limits_.size() >= Books::kFlowsMax) adopted_limits_.clear();  // they can only rise by that
+  return adopted_limits_[flow + '\n' + std::string(sender)];
+}
+
+void PathAudit::adopting(const NodeId& sender, const event::Block& block) {
+  const Flow flow = Flow(block.id.origin.bytes()) + block.category;
+  const std::string prefix = flow + '\n';
+  const auto first = adopted_limits_.lower_bound(prefix);
+  for (auto it = first; it != adopted_limits_.end() && it->first.starts_with(prefix);)
+    it = it->second ? adopted_limits_.erase(it) : std::next(it);
+  adopted_of(flow, sender.bytes());
+}
+
+/// Adds the events that the last relay of a tally has brought under its own id, or an earlier one. Those that it brings
+/// later for a gateway without a statement would excuse each loss of this origin. So the limit stays, until events
+/// that name this origin are adopted again.
 void PathAudit::add_adopted(Tally& tally, const IsSender& is_sender) {
-  if (tally.hops.size() == 1 || arrivals_.total(Count::adopted) == 0) return;
+  if (tally.hops.size() == 1) return;
+  std::optional<Bounds>& limit = adopted_of(tally.flow(), tally.hops.back().name);
+  if (limit) return tally.hops.back().bounds.add(*limit);
+  limit.emplace();
   if (std::exchange(adopted_, arrivals_.total(Count::adopted)) != arrivals_.total(Count::adopted)) {
     adopters_.clear();
     for (const auto& [flow, entry] : arrivals_.entries())
@@ -125,9 +145,17 @@ void PathAudit::add_adopted(Tally& tally, const IsSender& is_sender) {
   for (const Entry* entry : adopters_) {
     const Flow& flow = entry->flow->flow;
     if (category_of(flow) != tally.category || !is_sender(*NodeId::from_bytes(origin_of(flow)))) continue;
-    tally.hops.back().bounds.add({.adopted = (*entry)[Count::adopted], .newest_ms = entry->newest_ms});
+    limit->add({.adopted = (*entry)[Count::adopted], .newest_ms = entry->newest_ms});
     auditor_.changed(flow);
   }
+  tally.hops.back().bounds.add(*limit);
+}
+
+/// A relay repeats the last tally of a retired gateway on each connection, which must not keep the audit open for ever.
+void PathAudit::note_unproven(const Tally& tally, const std::string& sender) {
+  constexpr uint64_t kRetiredAfterMs = std::chrono::milliseconds(std::chrono::days(7)).count();
+  const bool sends = adopted_limits_.contains(tally.flow() + '\n' + tally.hops.back().node);  // its clock may be wrong
+  if (sends || tally.made_ms + kRetiredAfterMs > parts_.books.now_ms()) auditor_.set_unproven(tally, sender);
 }
 
 /// The first tally of a flow counts 100 events that this relay never had, so a predecessor has got them. A datacenter
@@ -156,7 +184,10 @@ bool PathAudit::take(const NodeId& sender, const std::string& name, ByteView byt
   std::optional<Tally> tally = decode(bytes);
   if (!tally || tally->hops.back().node != sender.bytes() || tally->passes(parts_.books.self())) return false;
   const Flow flow = tally->flow();
-  if (!permits(*NodeId::from_bytes(origin_of(flow)), tally->category)) return false;
+  const Permit permit = permits(*NodeId::from_bytes(origin_of(flow)), tally->hops.front().name, tally->category);
+  if (permit == Permit::unproven) note_unproven(*tally, name);
+  if (permit != Permit::granted) return false;
+  auditor_.end_unproven(flow, name);
   const bool is_new = !arrivals_.find(flow);
   Entry* const entry = arrivals_.entry(origin_of(flow), tally->category);
   if (!entry) return false;

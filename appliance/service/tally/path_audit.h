@@ -6,6 +6,7 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -49,6 +50,7 @@ class PathAudit final : public port::TallySink {
   void arrived(const event::Block& block, uint64_t events, Arrival arrival) override {
     auditor_.arrived(block, events, arrival);
   }
+  void adopting(const NodeId& sender, const event::Block& block) override;
   bool take(const NodeId& sender, const std::string& name, ByteView bytes, const Permits& permits,
             const IsSender& is_sender) override;
 
@@ -56,6 +58,8 @@ class PathAudit final : public port::TallySink {
   explicit PathAudit(Parts parts);
   void open_outboxes();
   void add_adopted(Tally& tally, const IsSender& is_sender);
+  void note_unproven(const Tally& tally, const std::string& sender);
+  std::optional<Bounds>& adopted_of(const Flow& flow, ByteView sender);
   void note_predecessor(const Tally& first, uint64_t taken);
   void set_exits(const Flow& flow);
   void distribute(const Flow& flow);
@@ -67,6 +71,8 @@ class PathAudit final : public port::TallySink {
   Auditor auditor_;
   std::vector<const Entry*> adopters_;  // the entries with adopted events,
   uint64_t adopted_ = 0;                // when these were so many
+  /// By flow and sender: the limit of its adopted events. nullopt: some were adopted since the last tally.
+  std::map<std::string, std::optional<Bounds>> adopted_limits_;
   std::deque<Outbox> outboxes_;
   std::string onward_;
   std::map<uint64_t, uint64_t> periods_;  // by upstream: its untraced periods before the first event of a new flow

@@ -8,6 +8,12 @@
 namespace ph::tally {
 namespace {
 
+using Permit = port::TallySink::Permit;
+
+port::TallySink::Permits answers(Permit permit) {
+  return [permit](const NodeId&, std::string_view, std::string_view) { return permit; };
+}
+
 /// A node with the upstream "up", and with files.
 struct AuditedNode {
   AuditedNode(test::ManualLoop& shared, char name) : loop(shared), id(*NodeId::from_bytes(std::string(16, name))) {
@@ -55,7 +61,7 @@ struct PathAuditTest : testing::Test {
       loop.advance(1s);
       while (const auto tally = edge.audit->outbox("up").next("dc:1")) {
         bytes += tally->size();
-        dc.audit->take(edge.id, "edge", *tally, [](const NodeId&, std::string_view) { return true; }, nobody);
+        dc.audit->take(edge.id, "edge", *tally, answers(Permit::granted), nobody);
       }
     }
     return bytes;
@@ -103,8 +109,8 @@ TEST_F(PathAuditTest, a_tally_needs_its_sender_and_the_rights_of_its_events) {
   send("orders", 1);
   loop.advance(1s);
   const std::string tally = edge.audit->outbox("up").next("dc:1").value();
-  EXPECT_FALSE(dc.audit->take(NodeId(), "other", tally, [](const NodeId&, std::string_view) { return true; }, nobody));
-  EXPECT_FALSE(dc.audit->take(edge.id, "edge", tally, [](const NodeId&, std::string_view) { return false; }, nobody));
+  EXPECT_FALSE(dc.audit->take(NodeId(), "other", tally, answers(Permit::granted), nobody));
+  EXPECT_FALSE(dc.audit->take(edge.id, "edge", tally, answers(Permit::denied), nobody));
   EXPECT_TRUE(dc.books->flows().empty());
 }
 
