@@ -8,7 +8,6 @@
 #include "node/audit_wiring.h"
 #include "service/admin/dead_letter_service.h"
 #include "service/bridge/options.h"
-#include "service/events/renewed_ids.h"
 #include "service/link/pending_far_acks.h"
 #include "store/spool/handover.h"
 #include "store/tally/spool_counts.h"
@@ -33,6 +32,13 @@ spool::Overflow overflow(settings::OnFull from) {
       return spool::Overflow::drop_newest;
   }
   return spool::Overflow::keep_all;
+}
+
+bool has_strict_target(const settings::Settings& settings, const settings::Route& route) {
+  return std::ranges::any_of(settings.upstreams, [&](const settings::Upstream& upstream) {
+    return upstream.failover.dedup == settings::Dedup::strict && upstream.addresses.size() > 1 &&
+           std::ranges::count(route.to, upstream.name, &settings::Target::name) > 0;
+  });
 }
 
 bool is_configured(const settings::Settings& settings, const spool::LogReader& reader) {
@@ -142,7 +148,6 @@ Result<std::unique_ptr<spool::SegmentLog>> RouteQueues::open_log(const std::stri
   options.name = name;
   options.opened_at = ports_.loop.wall_now();
   options.disk_run = ports_.machine.disk_run.empty() ? 0 : fnv1a(ports_.machine.disk_run);
-  PH_ASSIGN(options.rolled_back, relay::RenewedIds::renewed_by_last_run(ports_.store));
   options.on_damaged = [&store = ports_.store, name](uint64_t first, uint64_t last) {
     return relay::PendingFarAcks::withhold(store, name, {first, last});
   };
@@ -176,6 +181,9 @@ Result<std::unique_ptr<spool::ParkingSource>> RouteQueues::open_source(spool::Lo
                                                                        spool::LogRetention& retention) {
   using Kind = tally::Book::Kind;
   options.link = is_link(settings_, options.target);
+  options.several_receivers = std::ranges::any_of(settings_.upstreams, [&](const settings::Upstream& upstream) {
+    return upstream.name == options.target && upstream.addresses.size() > 1;
+  });
   const bool retries = log.name() == admin::retry_log_name(options.route, options.target);
   tally::Book& book = books_->book(retries ? Kind::retries : Kind::spool, log.name(), options.target);
   book.source.log = &books_->book(Kind::log, log.name());
@@ -206,7 +214,8 @@ Result<> RouteQueues::open_route(const settings::Route& route) {
   PH_ASSIGN(const bool has_log, needs_log(route));
   if (!has_log) return {};
   spool::SegmentLogOptions options{.reserve = &storage_.data_reserve()};
-  options.readable_unsynced = route.spool.copies <= 1;  // a copy must not be ahead of its log
+  // A copy must not be ahead of its log. Nor must a strict link, because a power cut would renew its stream.
+  options.readable_unsynced = route.spool.copies <= 1 && !has_strict_target(settings_, route);
   if (route.spool.size_max) {
     queue.bytes_max = route.spool.size_max->value;
     options.segment_bytes = segment_bytes_for(queue.bytes_max);

@@ -56,7 +56,8 @@ inline std::optional<Batch> batch_of(Pulled pulled) {
   return batch ? std::optional(std::move(*batch)) : std::nullopt;
 }
 
-enum class Content : uint8_t { unknown, same, different };
+/// `cut_off`: a power cut has removed the content, so only the ids of the events before it can show a difference.
+enum class Content : uint8_t { unknown, same, different, cut_off };
 
 /// State of a stream that was open when the process started.
 struct OpenStream {

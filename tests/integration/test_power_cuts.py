@@ -103,6 +103,29 @@ def test_positions_that_left_before_their_sync_are_not_used_again(net, device):
     net.stop()
 
 
+@pytest.mark.parametrize("dedup", ["fast", "strict"])
+def test_the_events_that_a_power_cut_repeats_at_another_receiver_are_counted(net, device, dedup):
+    fars = [net.receiver(name).start() for name in ("one", "two")]
+    edge = net.node("edge", listener=True, node={"data_dir": device.path / "data"},
+                    upstreams={"next": {"addresses": [far.link for far in fars], "dedup": dedup}},
+                    routes=[{"name": "pay", "topics": ["pay/#"], "to": ["next"]}]).start()
+
+    def arrived():
+        return numbers_at(fars[0]) + numbers_at(fars[1])
+    for number in range(0, 30, 3):
+        publish(edge, [number, number + 1], 1)
+        publish(edge, [number + 2], 0)
+        wait_until(lambda number=number: number + 2 in arrived(), 20, edge.log)
+        if number % 2 == 1:
+            device.cut_power(edge)
+            edge.start()
+    net.wait_drained()
+    assert set(arrived()) == set(range(30))
+    assert len(arrived()) - 30 <= (edge.total("maybe_duplicate") if dedup == "fast" else 0)  # once
+    check_whole(edge)
+    net.stop()
+
+
 @pytest.mark.parametrize("folder", ["events", "data/events"])
 @pytest.mark.parametrize("mode", ["chunks", "plain"])
 def test_a_receiver_keeps_each_acknowledged_message(net, device, mode, folder):

@@ -5,6 +5,7 @@
 
 #include <sstream>
 
+#include "base/stored_records.h"
 #include "node/assembly.h"
 #include "service/tally/path_audit.h"
 #include "sim/node.h"
@@ -64,6 +65,7 @@ class UnsyncedRun {
     if (name != "edge") return out;
     out.config += seed_ % 3 == 0 ? "topics = ['m']\nack = 'far'\n" : "topics = ['m']\n";
     out.on_crash = [this](Crash kind) {
+      edge_power_cuts_ += kind == Crash::power_cut;
       constexpr Duration kDiskTime = 100ms;
       const Instant safe = world_.now() - commit::Committer::kUnsyncedMax - kDiskTime;
       for (Sent& sent : sent_)
@@ -102,11 +104,12 @@ class UnsyncedRun {
     for (const Node* node : {&edge_, &relay_})
       for (const Node::Row& row : node->rows()) EXPECT_EQ(row.counters.in, row.counters.delivered) << node->describe();
     EXPECT_EQ(relay_.intake().gaps, 0U);
-    // A second stream would mean that the edge has used a position twice, and has taken that for a rollback.
+    // A power cut may renew the stream. The edge must not take it for a rollback, which would also change its ids.
+    EXPECT_FALSE(edge_.store().get(stored::prefix("renewed_ids")).value());
     size_t streams = 0;
     const std::string prefix = "r/" + std::string(edge_.id().bytes());
     EXPECT_TRUE(relay_.store().scan(prefix, [&](ByteView, ByteView) { return ++streams > 0; }));
-    EXPECT_EQ(streams, 1U);
+    EXPECT_LE(streams, 1 + edge_power_cuts_);
     const auto& rows = receiver_.assembly().events().audit()->auditor().rows();
     EXPECT_EQ(rows.size(), 1U);
     for (const auto& [flow, row] : rows) EXPECT_EQ(row.missing, 0U);
@@ -115,6 +118,7 @@ class UnsyncedRun {
   const uint64_t seed_;
   const Load load_;
   std::vector<Sent> sent_;
+  size_t edge_power_cuts_ = 0;
   World world_;
   Fabric fabric_{world_};
   Node edge_{world_, fabric_, options("edge", "relay")};

@@ -70,12 +70,10 @@ TEST_F(PausedMachine, keeps_the_ids_of_each_pause_over_a_restart) {
   }
   EXPECT_NE(events[0].second, events[1].second);
   loop.advance(1s);
-  EXPECT_TRUE(RenewedIds::renewed_by_last_run(store).value());
   RenewedIds restarted(self, loop, store);
   restarted.load().value();
   for (const auto& [accepted, stream] : events) EXPECT_EQ(stream_at(restarted, accepted), stream);
   EXPECT_EQ(stream_at(restarted, loop.wall_now()), 7U);
-  EXPECT_FALSE(RenewedIds::renewed_by_last_run(store).value());
 }
 
 }  // namespace

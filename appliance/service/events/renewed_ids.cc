@@ -54,11 +54,6 @@ Result<> RenewedIds::load() {
   return {};
 }
 
-Result<bool> RenewedIds::renewed_by_last_run(port::KeyedStore& store) {
-  PH_ASSIGN(const auto runs, stored_runs(store));
-  return runs && std::ranges::any_of(*runs, is_open);
-}
-
 void RenewedIds::watch(HostClock host_clock, std::function<void()> sync) {
   pauses_.emplace(loop_, std::move(host_clock), [this, sync = std::move(sync)](WallTime before) {
     renew_from(static_cast<uint64_t>(to_unix_ms(before)));

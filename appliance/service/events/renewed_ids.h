@@ -1,6 +1,6 @@
 // RenewedIds: other ids for the events that entered this node in a run that was rolled back. A process that resumes
 // from a memory snapshot numbers its events a second time, and later nodes and servers would drop them as duplicates
-// (service/link/docs/rollbacks.md). All upstreams share this object, so one of them can notice the rollback for all.
+// (docs/event_identity.md). All upstreams share this object, so one of them can notice the rollback for all.
 // Usually the hardware clock shows it first (pause_watch.h).
 //
 // Store: u/renewed, absent until the first rollback.
@@ -35,8 +35,6 @@ class RenewedIds {
   RenewedIds(const NodeId& self, port::Loop& loop, port::KeyedStore& store);
   /// Errors: of reading the store.
   Result<> load();
-  /// Returns true if the last run has renewed its ids. Call it before load().
-  static Result<bool> renewed_by_last_run(port::KeyedStore& store);
   /// Renews the ids after each pause of the machine. `sync` makes the writes to the store durable soon.
   void watch(HostClock host_clock, std::function<void()> sync);
   /// Looks for a pause now. Call it before a decision that a repeated id would make wrong.

@@ -523,12 +523,14 @@ std::vector<event::NodeMark> Upstream::nodes() const {
   return out;
 }
 
-void Upstream::compare(link::Resumed& answer) const {
+void Upstream::compare(link::Resumed& answer) {
+  cut_off_.clear();
   for (link::Resumed::Stream& s : answer.streams)
     for (port::EventSource* source : sources_) {
       if (s.checkpoint.end == 0 || s.same_content) break;
       const port::Content content = source->compare(s.stream, s.checkpoint.end, s.checkpoint.fingerprint);
       if (content != port::Content::unknown) s.same_content = content == port::Content::same;
+      if (content == port::Content::cut_off) cut_off_.insert(s.stream);
     }
 }
 
@@ -571,7 +573,7 @@ void Upstream::apply(link::SenderEffect& effect) {
       soon();
     });
   } else if (auto* n = std::get_if<fx::Renew>(&effect)) {
-    ++renewed_;
+    if (!cut_off_.contains(n->stream)) ++renewed_;
     if (options_.range_owners) options_.range_owners->forget(n->stream);
     sources_[n->source]->renew(n->stream);
     parking_.watch(n->source, *sources_[n->source]);

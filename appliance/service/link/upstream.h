@@ -138,7 +138,7 @@ class Upstream final : public UpstreamOutput {
   void soon();
   std::vector<event::NodeMark> nodes() const;
   void watch_far();
-  void compare(link::Resumed& answer) const;
+  void compare(link::Resumed& answer);
   void choose_asker(size_t place);
 
   UpstreamOptions options_;
@@ -161,6 +161,7 @@ class Upstream final : public UpstreamOutput {
   SourceTurns turns_;
   CategoryParking parking_;
   uint64_t renewed_ = 0;
+  std::set<StreamId> cut_off_;    // of the last RESUMED: a power cut explains their renewal, so it shows no rollback
   std::vector<uint64_t> looped_;  // by source
   bool pump_posted_ = false;
   bool finishing_ = false;

@@ -34,9 +34,10 @@ struct LogSourceOptions {
   bool wants_far = false;
   Duration persist_after = std::chrono::seconds(1);
   Overflow overflow = Overflow::keep_all;
-  uint64_t bytes_max = 0;        // without events in flight; only with an overflow that drops
-  std::optional<Duration> keep;  // events that waited longer, while the node ran, are dropped
-  bool link = false;             // the target compares OpenStream::assigned with a receiver before it calls next()
+  uint64_t bytes_max = 0;          // without events in flight; only with an overflow that drops
+  std::optional<Duration> keep;    // events that waited longer, while the node ran, are dropped
+  bool link = false;               // the target compares OpenStream::assigned with a receiver before it calls next()
+  bool several_receivers = false;  // the link has more than one address
   /// Returns the first position from `from` on whose far acknowledgement a producer or sender waits for. The log keeps
   /// settled records from there on, because a receiver may lose them. Null: it keeps none.
   std::function<uint64_t(uint64_t from)> first_awaited{};

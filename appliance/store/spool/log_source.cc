@@ -206,9 +206,18 @@ void LogSource::far_ahead(StreamId stream, uint64_t first, uint64_t last) {
   for (const link::Range& r : late.missing(first, last)) retention_.far_ahead(options_.target, r.first, r.last);
 }
 
+/// A machine resumes from a snapshot of its memory, takes events, and loses power. Its receiver has other events at
+/// their positions, and its checkpoint lies in the filler, as after any power cut. So the stream is renewed in both
+/// cases, and the receiver decides by the ids and the content of the events.
 port::Content LogSource::compare(StreamId stream, uint64_t end, uint32_t fingerprint) {
-  if (stream != stream_.id() || end <= queue_.settled()) return port::Content::unknown;
-  return compare_record(log_, end, fingerprint);
+  if (stream != stream_.id()) return port::Content::unknown;
+  in_doubt_ = 0;
+  if (end <= queue_.settled()) return port::Content::unknown;
+  const port::Content content = compare_record(log_, end, fingerprint);
+  if (content != port::Content::cut_off) return content;
+  const uint64_t before_filler = events_before(log_, end - 1);
+  in_doubt_ = before_filler - std::min(before_filler, queue_.entry().events);
+  return in_doubt_ > 0 ? content : port::Content::unknown;
 }
 
 /// All streams of this source, also late and renewed ones, have the positions of the log.
@@ -257,17 +266,26 @@ void LogSource::renew(StreamId stream) {
     return writer_.changed(Write::now);
   }
   if (stream != stream_.id()) return;
-  log_error("stream_renewed",
-            {{"route", options_.route},
-             {"target", options_.target},
-             {"reason", "a receiver knows positions that were never given: this node was rolled back"}});
+  const uint64_t repeated = std::exchange(in_doubt_, 0);
+  if (repeated > 0)
+    log_info("power_cut_events_resent", {{"route", options_.route}, {"target", options_.target}, {"events", repeated}});
+  else
+    log_error("stream_renewed",
+              {{"route", options_.route},
+               {"target", options_.target},
+               {"reason", "a receiver knows positions that were never given: this node was rolled back"}});
   renewing_ = true;
   queue_.rewind();
-  stream_.renew(queue_.settled(), [this] {
+  const auto resume = [this] {
     renewing_ = false;
     unconfirmed_.confirm_all();  // no receiver has the new stream
     signals_.wake();
-  });
+  };
+  // One receiver recognizes the events by their ids. Another one would store them again.
+  if (repeated == 0 || !options_.several_receivers) return stream_.renew(queue_.settled(), resume);
+  queue_.count_maybe_duplicates(repeated);
+  writer_.changed(Write::now);
+  stream_.renew(queue_.settled(), [this, resume] { writer_.when_durable(resume); });
 }
 
 void LogSource::rewind(uint64_t from) {

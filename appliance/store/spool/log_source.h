@@ -124,6 +124,7 @@ class LogSource final : public port::EventSource {
 
   UnconfirmedEnds unconfirmed_;
   bool renewing_ = false;  // the new stream id is not durable yet
+  uint64_t in_doubt_ = 0;  // unsettled events before a power cut, for which the last compare() has asked a renewal
 };
 
 }  // namespace ph::spool

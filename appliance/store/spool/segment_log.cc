@@ -97,7 +97,7 @@ uint64_t LogImpl::append(Slice block, uint64_t events, WallTime accepted_at) {
 Result<> LogImpl::skip_reserved() {
   PH_ASSIGN(const auto stored, store_.get(reserved_.key()));
   if (!stored) return {};
-  const uint64_t reserved = options_.rolled_back ? 0 : reserved_.maybe_lost_until(*stored);
+  const uint64_t reserved = reserved_.maybe_lost_until(*stored);
   port::WriteBatch entries;
   entries.remove(reserved_.key());
   if (reserved <= end_.end) return store_.write(entries, true);

@@ -39,7 +39,6 @@ struct SegmentLogOptions {
   std::function<Result<>(uint64_t first, uint64_t last)> on_damaged{};
   bool readable_unsynced = false;  // the records of requests with commit::Sync::later
   uint64_t disk_run = 0;           // changes when the disk may have lost unsynced writes; 0: unknown
-  bool rolled_back = false;        // the last run has resumed from a snapshot
   WallTime opened_at{};            // the time of a filler
   bool record_per_line = false;    // append() cuts blocks as event::cut_into_lines(), and returns the last sequence
 };

@@ -22,10 +22,15 @@ port::Content compare_record(SegmentLog& log, uint64_t end, uint32_t fingerprint
   if (!record || !*record || (*record)->damaged) return port::Content::unknown;
   // Within a filler, the receiver may have events that a power cut has removed here. No event ever had its last
   // position, though. Another filler that ends there is that of a clone, and covers events that only this node has.
-  if (is_filler(**record) && end <= (*record)->sequence) return port::Content::unknown;
+  if (is_filler(**record) && end <= (*record)->sequence) return port::Content::cut_off;
   const bool same = fingerprint_of((*record)->block.view(), (*record)->events_before) == fingerprint;
   // An equal record proves nothing about the earlier ones: a restored relay gets its events again, in another order.
   return same ? port::Content::unknown : port::Content::different;
+}
+
+uint64_t events_before(SegmentLog& log, uint64_t position) {
+  const auto record = log.read_from(position)->next();
+  return record && *record ? (*record)->events_before : log.durable_events();
 }
 
 std::optional<port::Batch> read_records(SegmentLog& log, StreamId stream, uint64_t from, uint64_t until,

@@ -14,6 +14,8 @@ namespace ph::spool {
 uint32_t fingerprint_of(ByteView block, uint64_t events_before);
 /// See port::EventSource::compare().
 port::Content compare_record(SegmentLog& log, uint64_t end, uint32_t fingerprint);
+/// Returns the number of events before the record at a position; after a read error, that of all events.
+uint64_t events_before(SegmentLog& log, uint64_t position);
 /// Returns nullopt after a read error.
 std::optional<port::Batch> read_records(SegmentLog& log, StreamId stream, uint64_t from, uint64_t until,
                                         size_t bytes_max);
