@@ -12,7 +12,13 @@
 
 namespace ph {
 
-enum class ReleaseFeature : uint8_t { inode_reserve, retention_for_inodes, retention_for_space, session_eviction };
+enum class ReleaseFeature : uint8_t {
+  inode_reserve,
+  retention_for_inodes,
+  retention_for_space,
+  session_eviction,
+  hashed_ids,
+};
 
 struct ReleaseFeatureRow {
   ReleaseFeature feature;
@@ -28,6 +34,8 @@ inline constexpr ReleaseFeatureRow kReleaseFeatures[] = {
     {ReleaseFeature::retention_for_space, DataLevel::v0_4_0,
      "categories with retain_size lose their oldest chunks when disk space runs short"},
     {ReleaseFeature::session_eviction, DataLevel::v0_4_0, "absent MQTT sessions are evicted when queues fill the disk"},
+    {ReleaseFeature::hashed_ids, DataLevel::v0_5_0,
+     "ids at outputs and in envelopes end with a hash of the event; flush first, or a retry is stored twice"},
 };
 
 constexpr const ReleaseFeatureRow& feature_row(ReleaseFeature feature) {

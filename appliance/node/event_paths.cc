@@ -65,7 +65,7 @@ Result<> EventPaths::open_files() {
   // The directory is made now, so that a failure is reported at the start and not with the first event.
   PH_TRY(ports_.files.make_directories(settings_.receiver->dir));
   chunk::FilesSinkOptions options = files_sink_options(settings_, ports_.machine);
-  options.here = {storage_.id(), settings_.node.name, settings_.node.site};
+  options.here = {storage_.id(), settings_.node.name, settings_.node.site, &storage_.data_level()};
   options.consumers = &storage_.consumers();
   options.data_level = [this] { return storage_.data_level(); };
   PH_ASSIGN(options.reserve, storage_.reserve_of(options.dir));

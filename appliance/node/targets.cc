@@ -60,7 +60,8 @@ relay::OutputContext output_context(const settings::Upstream& upstream, const Ta
                            .broker = context.broker,
                            .kafka = ports.kafka,
                            .clock = &context.storage.clock(),
-                           .renewed_ids = &renewed_ids};
+                           .renewed_ids = &renewed_ids,
+                           .level = &context.storage.data_level()};
   for (const RetryQueue& q : context.queues.received())
     if (q.route == relay::received_name(upstream.name))
       out.received = {.log = q.log.get(),
@@ -142,7 +143,7 @@ Result<std::unique_ptr<Targets>> Targets::open(const TargetsContext& context) {
 
 void Targets::open_mqtt(const TargetsContext& context) {
   const settings::Node& node = settings_.node;
-  const envelope::Here here{context.storage.id(), node.name, node.site};
+  const envelope::Here here{context.storage.id(), node.name, node.site, &context.storage.data_level()};
   for (const auto& r : settings_.routes)
     for (const auto& t : r.to) {
       if (t.kind != settings::Target::Kind::mqtt) continue;

@@ -1,5 +1,6 @@
 """Two different events never have one id, also after the restore of a snapshot. A plain crash changes no id."""
 import collections
+import datetime
 import json
 import shutil
 
@@ -7,7 +8,10 @@ import pytest
 
 from harness import readers, s3
 from harness.appending import alarms, append, text_of, wait_total
+from harness.client import Session
 from harness.event_ids import later_id
+from harness.levels import as_upgraded, finalize
+from harness.link import crc32c
 from harness.opensearch_mock import MockOpenSearch
 from harness.output_servers import SERVERS, line
 from harness.reloads import changed, reload
@@ -138,23 +142,27 @@ def test_an_edge_and_its_relay_are_restored_together(net):
     assert "events_missing" not in alarms(dc)
 
 
+FINALIZED = pytest.mark.parametrize("finalized", [True, False], ids=["finalized", "upgraded"])
+
+
+@FINALIZED
 @pytest.mark.parametrize("envelope", [False, True])
-def test_the_lines_of_a_resumed_process_reach_an_index_that_has_their_ids(net, request, envelope):
+def test_the_lines_of_a_resumed_process_reach_an_index_that_has_their_ids(net, request, envelope, finalized):
     """No test can restore the memory of a process. So the server gets the documents that its forgotten future has sent."""
     server = MockOpenSearch(2**24)
     request.addfinalizer(server.end)
     keys = {"protocol": "http", "format": "elasticsearch", "addresses": [server.url + "/logs/_bulk"], "safe_mapping": True,
             "envelope": envelope, "batch_interval": "50ms"}
-    edge = net.node("edge", agent=ONE_FILE, upstreams={"out": keys}, routes=[{"name": "all", "to": ["out"]}]).start()
-    s3.upload(edge, "old")
+    edge = net.node("edge", agent=ONE_FILE, upstreams={"out": keys}, routes=[{"name": "all", "to": ["out"]}])
+    s3.upload((edge if finalized else as_upgraded(edge)).start(), "old")
     documents = server.stored["logs"].documents
     (first,) = documents
-    documents.update({later_id(first, 4 * number): {"message": "forgotten"} for number in range(1, 101)})
+    documents.update({later_id(first, 4 * number, "was"): {"message": "was"} for number in range(1, 101)})
     lines = [f"{number:03}" for number in range(100)]
     s3.upload(edge, *lines[:50])
     s3.upload(edge, *lines[50:75])
     s3.upload(edge.restart(), *lines[75:])
-    assert sorted(one["message"] for one in documents.values()) == lines + ["forgotten"] * 100 + ["old"]
+    assert sorted(one["message"] for one in documents.values()) == lines + ["old"] + ["was"] * 100
     assert all(one.get("id", identity) == identity for identity, one in documents.items())
 
 
@@ -167,17 +175,19 @@ def test_an_event_that_takes_two_upstreams_to_one_index_keeps_its_id(net, index)
     wait_documents(index, sent)
 
 
+@FINALIZED
 @pytest.mark.parametrize("days", [0, 1], ids=["same-day", "next-day"])
-def test_the_lines_of_a_resumed_process_get_other_ids_in_a_bucket(net, fake_s3, clock, days):
+def test_the_lines_of_a_resumed_process_get_other_ids_in_a_bucket(net, fake_s3, clock, days, finalized):
     """The bucket gets the object that the forgotten future of the process has uploaded."""
     server = fake_s3.server
     clock.set(f"-{days}d")
     server.offset = -86400 * days
-    node = fake_s3.writer(compress="none").launch(**clock.environment, NO_FAKE_STAT="1").wait_ready()
+    node = fake_s3.writer(compress="none")
+    (node if finalized else as_upgraded(node)).launch(**clock.environment, NO_FAKE_STAT="1").wait_ready()
     s3.upload(node, "old")
     ((key, first),) = server.objects.items()
     forgotten = {**json.loads(first.body), "payload": "one"}
-    forgotten["id"] = later_id(forgotten["id"], 4)
+    forgotten["id"] = later_id(forgotten["id"], 4, "one")
     server.store(key.replace("1.ndjson", "2.ndjson"), json.dumps(forgotten).encode() + b"\n",
                  {"x-amz-meta-posthouse-digest": "0" * 32})
     clock.set("+0d")
@@ -185,6 +195,40 @@ def test_the_lines_of_a_resumed_process_get_other_ids_in_a_bucket(net, fake_s3, 
     s3.upload(node, "two")
     by_id = {one["id"]: one["payload"] for one in map(json.loads, fake_s3.text().splitlines())}
     assert sorted(by_id.values()) == ["old", "one", "two"]
+
+
+def hash_in(identity):
+    return identity.split("-")[3:]
+
+
+def test_ids_end_with_the_hash_of_the_masked_event_from_finalize_on(net, request, tmp_path):
+    server = MockOpenSearch(2**24)
+    request.addfinalizer(server.end)
+    keys = {"protocol": "http", "format": "elasticsearch", "addresses": [server.url + "/logs/_bulk"]}
+    edge = net.node("edge", agent=ONE_FILE, upstreams={"out": keys},
+                    receiver={"dir": tmp_path / "events", "category": [{"match": ["*"], "envelope": True}]},
+                    routes=[{"name": "all", "to": ["out", "files"], "filter": [{"mask": "secret"}]}])
+    s3.upload(as_upgraded(edge).start(), "early", category="a")
+    edge.wait_idle()
+    finalize(edge)
+    s3.upload(edge, "a secret", category="a")
+    edge.wait_idle()
+    envelopes = [json.loads(text) for text in readers.lines(tmp_path / "events", "a")]
+    assert [hash_in(one["id"]) for one in envelopes] == [[], [f"{crc32c(b'a ***'):08x}"]]
+    assert list(server.stored["logs"].documents) == [one["id"] for one in envelopes]
+
+
+def test_the_hash_of_a_message_covers_its_topic_and_its_time(net, tmp_path):
+    node = net.node("gw", listener=True,
+                    routes=[{"name": "a", "topics": ["t/#"], "to": ["files"]}, {"name": "all", "to": ["files"]}],
+                    receiver={"dir": tmp_path / "events", "category": [{"match": ["*"], "envelope": True}]}).start()
+    client = Session(node.mqtt_port, "door", clean=True)
+    client.publish("t/1", b"open", 1)
+    client.disconnect()
+    node.wait_idle()
+    (one,) = map(json.loads, readers.lines(tmp_path / "events", "a"))
+    accepted_ms = round(datetime.datetime.fromisoformat(one["time"]).timestamp() * 1000)
+    assert hash_in(one["id"]) == [f"{crc32c(b'opent/1' + accepted_ms.to_bytes(8, 'little')):08x}"]
 
 
 def test_a_second_copy_is_recognized_after_its_route_was_renamed(net):

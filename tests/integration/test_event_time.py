@@ -57,7 +57,7 @@ def test_each_record_keeps_its_time_through_a_relay_and_crashes(net, log, format
     audited(edge)
 
 
-def test_an_event_has_one_id_at_nodes_of_both_levels(net, log):
+def test_an_event_has_one_position_at_nodes_of_both_levels(net, log):
     new = net.receiver("new", category=ENVELOPES)
     old = as_upgraded(net.receiver("old", category=ENVELOPES))
     relay = net.relay("relay", [old])
@@ -68,7 +68,7 @@ def test_an_event_has_one_id_at_nodes_of_both_levels(net, log):
     edge.wait_idle()
     relay.wait_idle()
     assert pairs(old, 500) == pairs(new, 500)
-    assert [event["id"] for event in events(old, 500)] == [event["id"] for event in events(new, 500)]
+    assert [event["id"] for event in events(old, 500)] == [event["id"].rpartition("-")[0] for event in events(new, 500)]
     finalize(old)
     append(log, record(1, "late"))
     assert pairs(old, 501)[500:] == [(time_of(1), "late")]

@@ -1,5 +1,6 @@
 """Upgrade, rollback and links with the real program of the previous release (appliance/store/docs/disk_formats.md)."""
 import itertools
+import re
 import subprocess
 import sys
 
@@ -41,7 +42,8 @@ def test_the_data_of_both_programs_survive_a_rollback(net, program, old):
     with recorded_site.site(net) as site:
         site.fill(old)
         status = site.add(program)
-        assert (status["data_level"], status["awaiting_finalize"]) == (levels.OLD, [])
+        assert status["data_level"] == levels.OLD
+        assert not [rule for rule in status["awaiting_finalize"] if re.search("inodes|oldest chunks|evicted", rule)]
         site.check(old)
 
 
@@ -52,7 +54,8 @@ def test_a_rollback_loses_nothing_of_a_directory_that_had_a_lower_level(net, pro
         site.load(previous.continued(previous.LAST, level).recordings)
         waiting = site.add(program)["awaiting_finalize"]
         assert site.add(old)["data_level"] == levels.OLD
-        assert site.add(program)["awaiting_finalize"] == waiting != [], "a rollback is no consent to the rules that delete data"
+        assert site.add(program)["awaiting_finalize"] == waiting, "a rollback is no consent to the rules that delete data"
+        assert any("oldest chunks" in rule for rule in waiting)
         site.check(old)
 
 

@@ -1,7 +1,7 @@
-"""A virtual machine that resumes from a snapshot of its memory notices that by its hardware clock, and renews its ids.
+"""A virtual machine resumes from a snapshot of its memory, and no answer of its server shows that.
 
-No test can restore the memory of a process. So the node gets a hardware clock that the test sets, and the server gets the
-documents that the forgotten future of the node has sent. test_event_ids.py has the machines without such a clock.
+No test can restore the memory of a process. So the server gets the documents that the forgotten future of the node has sent.
+The hash in its ids tells the new events from these. Before `finalize`, the node needs a hardware clock, which the test sets.
 """
 import json
 import shlex
@@ -14,6 +14,7 @@ from harness import s3
 from harness.disks import needs_root
 from harness.event_ids import later_id
 from harness.http_hook import Hook
+from harness.levels import as_upgraded
 from harness.opensearch_mock import MockOpenSearch
 from harness.waiting import wait_until
 
@@ -95,19 +96,23 @@ def edge_of(net, keys, **more):
     return net.node("edge", agent=ONE_FILE, upstreams={"out": keys, **more}, routes=[{"name": "all", "to": ["out"]}])
 
 
+FINALIZED = pytest.mark.parametrize("finalized", [True, False], ids=["without-a-clock", "before-finalize"])
+
+
+@FINALIZED
 @pytest.mark.parametrize("has_link", [False, True], ids=["alone", "beside-a-link"])
-def test_new_lines_reach_an_index_although_their_first_request_fails(net, hardware, index, has_link):
+def test_new_lines_reach_an_index_although_their_first_request_fails(net, hardware, index, has_link, finalized):
     edge = edge_of(net, index.keys, **({"dc": [net.receiver("dc").link]} if has_link else {}))
-    s3.upload(hardware.start(edge), "old")
+    s3.upload(edge.start() if finalized else hardware.start(as_upgraded(edge)), "old")
     (first,) = index.documents
-    index.documents.update({later_id(first, 4 * number): {"message": "forgotten"} for number in range(1, 101)})
+    index.documents.update({later_id(first, 4 * number, "was"): {"message": "was"} for number in range(1, 101)})
     index.next_request = "lose request"
     hardware.advance(600)
     lines = [f"{number:03}" for number in range(100)]
     s3.upload(edge, *lines[:50])
     edge.stop()
-    s3.upload(hardware.start(edge), *lines[50:])
-    assert index.messages() == lines + ["forgotten"] * 100 + ["old"]
+    s3.upload(edge.start(), *lines[50:])
+    assert index.messages() == lines + ["old"] + ["was"] * 100
 
 
 def test_a_lost_answer_repeats_nothing_after_a_pause(net, hardware, index):
@@ -120,10 +125,11 @@ def test_a_lost_answer_repeats_nothing_after_a_pause(net, hardware, index):
     assert index.messages() == ["old", "one", "two"] and len(index.hook.requests) == 3
 
 
-def test_new_lines_get_other_ids_in_a_bucket_that_shows_no_taken_key(hardware, fake_s3):
-    node = hardware.start(fake_s3.writer(compress="none"))
-    s3.upload(node, "old")
+@FINALIZED
+def test_new_lines_get_other_ids_in_a_bucket_that_shows_no_taken_key(hardware, fake_s3, finalized):
+    node = fake_s3.writer(compress="none")
+    s3.upload(node.start() if finalized else hardware.start(as_upgraded(node)), "old")
     hardware.advance(600)
     s3.upload(node, "two")
     ids = {one["payload"]: one["id"] for one in map(json.loads, fake_s3.text().splitlines())}
-    assert set(ids) == {"old", "two"} and ids["two"] != later_id(ids["old"], 4)
+    assert set(ids) == {"old", "two"} and ids["two"] != later_id(ids["old"], 4, "was")

@@ -229,6 +229,10 @@ void Operator::resume(Stage& future) {
     // The configuration belongs to that disk. With the earlier name, the queue of a route would have no reader.
     if (future.plan.hosts[host].renames > stage_.plan.hosts[host].renames) rename_route(host);
   }
+  // The victim takes new events, and fails before a receiver can show it the snapshot.
+  const Duration earliest = stage_.plan.old_snapshot ? 2 * relay::PauseWatch::kInterval : Duration(500ms);
+  if (stage_.plan.power_cuts)
+    later(world_.between(earliest, 3s), [this, victim] { take_down(victim, world_.between(0s, 2s), false); });
 }
 
 void Operator::change_disk(Node& node) {

@@ -65,8 +65,7 @@ void DeploymentRun::send_more() {
 }
 
 void DeploymentRun::check_ids() {
-  // The ids after a snapshot of memory are a known fault (docs/guarantees.md).
-  if (!stage_.plan.envelopes || stage_.plan.accident == Accident::resume) return;
+  if (!stage_.plan.envelopes) return;
   for (std::string& line : stage_.ledger.clashing_ids()) complain(std::move(line));
 }
 
@@ -86,7 +85,8 @@ void DeploymentRun::resume_victim() {
   if (!complaints_.empty()) return;
   PH_ASSERT(future.stage_.world.trace() == stage_.world.trace(), "the same seed is the same run");
   // Without pass_second(), no producer rotates a file, so those of this run can continue on the disks of that one.
-  for (uint64_t seconds = 1 + stage_.world.random().below(3); seconds > 0; --seconds) {
+  const uint64_t least = first_plan_.old_snapshot ? 60 : 1;
+  for (uint64_t seconds = least + stage_.world.random().below(3); seconds > 0; --seconds) {
     future.produce();
     future.stage_.world.run_for(1s);
   }

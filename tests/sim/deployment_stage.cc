@@ -20,8 +20,7 @@ Stage::Stage(uint64_t seed, Deployment deployment, DeliveryLedger::Read read)
     NodeOptions options{
         .name = plan.hosts[i].name, .config = config_of(plan, i), .adjust = shrink_spools, .segment_bytes = 4096};
     options.clock_trusted = [this, i] { return hosts[i].clock_offset == Duration{}; };
-    // Without the hardware clock, only its targets can show a snapshot to a machine.
-    if (plan.accident == Accident::resume && i == plan.victim && seed % 2 == 1)
+    if (plan.old_snapshot && i == plan.victim)
       options.host_clock = [this, i] {
         return from_unix_ms((world.now() + hosts[i].paused).time_since_epoch() / 1s * 1000);
       };

@@ -53,6 +53,28 @@ TEST(Deployments, each_acknowledged_event_arrives) {
   }
 }
 
+/// The sample has few edges that resume from a snapshot of their memory, and then crash or lose power.
+void run_resumed_edges(SeedRange seeds, bool old_snapshot) {
+  std::map<std::string, uint64_t> totals;
+  for_each_seed(kDeploymentCommand, seeds, [&](uint64_t seed) {
+    Random random(seed);
+    Deployment plan;
+    while (plan.accident != Accident::resume || plan.victim != 0) plan = random_deployment(random);
+    plan.power_cuts = plan.envelopes = true;
+    plan.old_snapshot = old_snapshot;
+    run_seed(seed, plan, totals);
+  });
+}
+
+TEST(Deployments, a_resumed_edge_without_a_hardware_clock_fails_at_once) {
+  run_resumed_edges(seed_range(number_from("PH_SIM_SEEDS", kSampleSeeds)), false);
+}
+
+/// The receiver has no sample at the positions of the first new events. Without PauseWatch, some seeds lose them.
+TEST(Deployments, a_resumed_edge_notices_an_old_snapshot_by_its_hardware_clock) {
+  run_resumed_edges(seed_range(20, 41), true);
+}
+
 /// Cases that are too rare for the sample. A change of the generator gives these seeds other deployments.
 /// They run without sites, whose clients would change the times of the operator's actions.
 TEST(Deployments, seeds_that_once_failed) {

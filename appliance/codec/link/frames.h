@@ -52,7 +52,7 @@ struct Reject {
 };
 
 /// The fingerprint of a stream's content before `end`. A receiver keeps the highest one, and the sender compares it
-/// with its source when the link resumes (service/link/docs/rollbacks.md).
+/// with its source when the link resumes (service/events/docs/event_identity.md).
 struct Checkpoint {
   uint64_t end = 0;  // 0: none
   uint32_t fingerprint = 0;

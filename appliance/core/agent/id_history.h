@@ -1,5 +1,5 @@
 // IdHistory: the runs of the node that have given ids to the lines of one source file. Pure. The design is in
-// service/agent/docs/event_ids.md. Format: codec/peer/fields.h.
+// service/events/docs/event_identity.md. Format: codec/peer/fields.h.
 #pragma once
 
 #include <cstdint>

@@ -1,5 +1,7 @@
 #include "core/delivery/batch_queue.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <set>
 #include <utility>
@@ -147,8 +149,15 @@ void BatchQueue::complete_restored(Batch& batch) {
   --incomplete_;
 }
 
+/// A machine resumes from a snapshot of its memory, and fills its open batch with other events than the first time.
+/// With only the random id, a server that obeys Idempotency-Key would discard them. So the id ends with a hash of the
+/// events.
 void BatchQueue::close_open() {
   sort_entries(*open_);
+  uint32_t content = 0;
+  for (const Entry& entry : open_->entries) content = crc32c(entry.encoded.view(), content);
+  const std::string digits = fmt::format("{:08x}", content);
+  open_->id.replace(open_->id.size() - digits.size(), digits.size(), digits);
   batches_.push_back(std::move(open_));
 }
 

@@ -10,6 +10,7 @@
 #include "base/base64.h"
 #include "base/coding.h"
 #include "base/json_text.h"
+#include "base/release_features.h"
 #include "codec/event/event_time.h"
 #include "codec/event/line_table.h"
 #include "codec/event/original_text.h"
@@ -46,17 +47,38 @@ void append_hex(std::string& out, uint64_t number) {
   out.append(ByteView(digits.data(), std::to_chars(digits.begin(), digits.end(), number, 16).ptr));
 }
 
-/// Appends the part of the identity that the events of a block share.
-void append_stream_id(std::string& out, const event::Block& block) {
-  append_hex(out.append(block.id.origin.hex()).append("-"), block.id.stream.value);
-  out.push_back('-');
+uint32_t with_number(uint32_t hash, int64_t number) {
+  return crc32c(ByteView(reinterpret_cast<const char*>(&number), sizeof(number)), hash);  // little-endian hosts only
+}
+
+uint32_t hash_of(const event::Block& block, const EventFacts& one) {
+  if (block.kind == event::BlockKind::lines) {
+    const uint32_t hash = crc32c(one.text);
+    return one.own_time_ns ? with_number(hash, *one.own_time_ns) : hash;
+  }
+  const uint32_t hash = crc32c(block.payload.view());
+  // A line that an MQTT target has published still has the positions of its bytes, and the unstable time of a line.
+  if (block.id.last - block.id.first != 1) return hash;
+  return with_number(crc32c(block.topic, hash), to_unix_ms(block.accepted_at));
 }
 
 }  // namespace
 
-void append_id(std::string& out, const event::Block& block, size_t offset) {
-  append_stream_id(out, block);
-  append_hex(out, event::position_at(block, offset));
+bool Here::hashes_ids() const {
+  return level_has(*level, ReleaseFeature::hashed_ids);
+}
+
+void append_id_prefix(std::string& out, const event::Block& block) {
+  append_hex(out.append(block.id.origin.hex()).append("-"), block.id.stream.value);
+  out.push_back('-');
+}
+
+void append_id_rest(std::string& out, const event::Block& block, const EventFacts& one, bool hashed) {
+  append_hex(out, one.position);
+  if (!hashed) return;
+  // The bit above the hash keeps its leading zeros, and its digit becomes the dash.
+  append_hex(out, uint64_t{1} << 32 | hash_of(block, one));
+  out[out.size() - kIdHashBytes] = '-';
 }
 
 void append_properties(std::string& out, ByteView encoded) {
@@ -97,7 +119,8 @@ void append_properties(std::string& out, ByteView encoded) {
     out.push_back('}');
 }
 
-Envelope::Envelope(const event::Block& block, const Here& here, WallTime time, ByteView site) : block_(block) {
+Envelope::Envelope(const event::Block& block, const Here& here, WallTime time, ByteView site)
+    : block_(block), hashed_(here.hashes_ids()) {
   head_.reserve(256);
   head_.append("{\"time\":\"").append(to_rfc3339(time)).push_back('"');
   append_member(head_, "site", site_of(block, site.empty() ? ByteView(here.site) : site));
@@ -110,7 +133,7 @@ Envelope::Envelope(const event::Block& block, const Here& here, WallTime time, B
     fmt::format_to(std::back_inserter(head_), ",\"qos\":{},\"retain\":{}", block.qos, block.retain);
     append_properties(head_, block.properties);
   }
-  append_stream_id(head_.append(",\"id\":\""), block);
+  append_id_prefix(head_.append(",\"id\":\""), block);
 }
 
 void Envelope::append(std::string& out, size_t offset) const {
@@ -118,16 +141,17 @@ void Envelope::append(std::string& out, size_t offset) const {
   const ByteView payload = event::original_text(block_, offset, buffer);
   const event::LineTable* const table = block_.table.get();
   const size_t line = table ? table->line_at_offset(offset) : 0;
-  append_hex(out.append(head_), block_.id.first + (table ? table->position(line) : offset));
-  if (const auto time = table ? table->details(line).time_ns : std::nullopt)
-    event::append_time(out.append(R"(","event_time":")"), *time);
+  const std::optional<int64_t> time = table ? table->details(line).time_ns : std::nullopt;
+  const uint64_t position = block_.id.first + (table ? table->position(line) : offset);
+  append_id_rest(out.append(head_), block_, {position, payload, time}, hashed_);
+  if (time) event::append_time(out.append(R"(","event_time":")"), *time);
   out.push_back('"');
   append_payload(out, payload);
   out.push_back('}');
 }
 
 std::string Envelope::lines() const {
-  constexpr size_t kRest = 80;  // position, own time and punctuation
+  constexpr size_t kRest = 90;  // position, hash, own time and punctuation
   std::string out;
   out.reserve(block_.payload.size() + block_.events * (head_.size() + kRest));
   for (uint64_t left = block_.events, offset = 0; left > 0; --left) {

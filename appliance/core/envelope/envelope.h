@@ -1,10 +1,20 @@
 // Envelope: an event as one JSON object with its origin, for all outputs. docs/origin.md lists the members. Pure.
+//
+// The id of an event is ORIGIN-STREAM-POSITION-HASH, in hexadecimal. A machine that resumes from a snapshot of its
+// memory gives its positions a second time, and the hash tells the events apart
+// (service/events/docs/event_identity.md). It is the CRC-32C of these parts, of which the numbers are u64,
+// little-endian:
+//   a line      its original text without the newline; then its own time in nanoseconds, if it has one
+//   a message   its payload, its topic, and the milliseconds of its acceptance
+// The time at which a line was first seen is no part, because a crash can change it. Release 0.4.0 has no hash.
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 
 #include "base/bytes.h"
+#include "base/data_level.h"
 #include "codec/event/block.h"
 
 namespace ph::envelope {
@@ -14,6 +24,12 @@ struct Here {
   NodeId id;
   std::string node;
   std::string site;
+  const DataLevel* level = &kCurrentLevel;  // `upgrade finalize` changes it, on the event plane's loop
+
+  /// Returns true if ids end with a hash.
+  bool hashes_ids() const;
+  /// Returns a copy whose ids keep their present form, for use at a later time or on another thread.
+  Here pinned() const { return {id, node, site, hashes_ids() ? &kCurrentLevel : &kPreviousLevel}; }
 };
 
 /// Returns the site where the events of a block entered.
@@ -25,8 +41,20 @@ inline ByteView node_of(const event::Block& block, const Here& here) {
   return block.id.origin == here.id ? here.node : block.node_name;
 }
 
-/// Appends the identity of the event at `offset` in the payload of a block. It is the same at all nodes and outputs.
-void append_id(std::string& out, const event::Block& block, size_t offset);
+/// The size that the hash adds to an id.
+inline constexpr size_t kIdHashBytes = 9;
+
+/// One event of a block.
+struct EventFacts {
+  uint64_t position = 0;
+  ByteView text;  // of a line: event::original_text(). It is ignored for a message
+  std::optional<int64_t> own_time_ns;
+};
+
+/// Appends the beginning of the id, which the events of a block share.
+void append_id_prefix(std::string& out, const event::Block& block);
+/// Appends the rest of the id. The same event has the same one at all outputs, and at all nodes of one data level.
+void append_id_rest(std::string& out, const event::Block& block, const EventFacts& one, bool hashed);
 
 /// Appends the member "properties" with a comma before it, if the encoded MQTT properties have any.
 void append_properties(std::string& out, ByteView encoded);
@@ -45,6 +73,7 @@ class Envelope {
 
  private:
   const event::Block& block_;
+  const bool hashed_;
   std::string head_;  // the members that all events share
 };
 

@@ -107,6 +107,7 @@ class Sum {
       : options_(options),
         loki_(options.format == Format::loki),
         otlp_(options.format == Format::otlp),
+        id_hash_(envelope::Here{.level = options.level}.hashes_ids() ? envelope::kIdHashBytes : 0),
         growth_(loki_ && options.envelopes ? kEscapedTwice : kEscaped) {}
 
   void add(const Piece& piece) {
@@ -152,10 +153,10 @@ class Sum {
   /// Returns the size of an event without its text and fields.
   size_t rest_of(const event::Block& block, size_t names) const {
     const size_t topic = block.kind == event::BlockKind::message ? kMessageRest + size_of(block.topic) : 0;
-    if (otlp_) return kRecordRest + block.file.size() + topic;
-    size_t size = loki_ ? kLokiEntryRest : options_.format == Format::elasticsearch ? kDocumentRest : 0;
+    if (otlp_) return kRecordRest + id_hash_ + block.file.size() + topic;
+    size_t size = loki_ ? kLokiEntryRest : options_.format == Format::elasticsearch ? kDocumentRest + id_hash_ : 0;
     if (!options_.envelopes) return loki_ ? size : size + names + topic;
-    size += kEnvelopeRest + names + size_of(block.file) + topic + (loki_ ? kQuotesOfEnvelope : 0);
+    size += kEnvelopeRest + id_hash_ + names + size_of(block.file) + topic + (loki_ ? kQuotesOfEnvelope : 0);
     return block.properties.empty() ? size : size + kPropertiesRest + 2 * size_of(block.properties);
   }
 
@@ -179,6 +180,7 @@ class Sum {
   const BodyOptions& options_;
   const bool loki_;
   const bool otlp_;
+  const size_t id_hash_;
   const Growth& growth_;
   std::optional<std::tuple<ByteView, ByteView, ByteView>> origin_;  // of the previous event
   ByteView fields_;                                                 // likewise

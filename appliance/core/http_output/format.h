@@ -38,8 +38,9 @@ struct BodyOptions {
   std::vector<std::string> otlp_records{};  // otlp: masks of the categories whose events are records without a mark
   /// Returns the stream in the ids of a block. Null: its own.
   std::function<StreamId(const event::Block&)> stream_of{};
+  const DataLevel* level = &kCurrentLevel;  // see envelope::Here
 
-  envelope::Here here() const { return {self, node, site}; }
+  envelope::Here here() const { return {self, node, site, level}; }
 };
 
 struct Group;

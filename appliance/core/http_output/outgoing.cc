@@ -1,6 +1,5 @@
 #include "core/http_output/outgoing.h"
 
-#include <charconv>
 #include <map>
 #include <tuple>
 #include <utility>
@@ -71,11 +70,14 @@ ByteView SharedTexts::id(const Outgoing& one) {
   if (std::exchange(id_entry_, &one.entry()) != &one.entry()) {
     id_.clear();
     std::optional<event::Block> copy;
-    envelope::append_id(id_, with_sent_id(one.block(), copy), one.offset);
-    id_prefix_ = id_.rfind('-') + 1;
-    id_.resize(id_prefix_ + 2 * sizeof(uint64_t));
+    envelope::append_id_prefix(id_, with_sent_id(one.block(), copy));
+    id_prefix_ = id_.size();
   }
-  return {id_.data(), std::to_chars(id_.data() + id_prefix_, id_.data() + id_.size(), one.position(), 16).ptr};
+  id_.resize(id_prefix_);
+  const event::Details details = one.details();
+  const ByteView text = event::original_text(one.line(), details.fields, id_text_);
+  envelope::append_id_rest(id_, one.block(), {one.position(), text, details.time_ns}, here_.hashes_ids());
+  return id_;
 }
 
 ByteView SharedTexts::fields(const Outgoing& one) {

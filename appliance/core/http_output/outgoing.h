@@ -69,7 +69,7 @@ class SharedTexts {
  public:
   explicit SharedTexts(const BodyOptions& options) : options_(options), here_(options.here()) {}
 
-  /// Returns the text of envelope::append_id().
+  /// Returns the id that the envelope of the event would have.
   ByteView id(const Outgoing& one);
   /// Returns the fields that the options ask for, as members of a JSON object, each with a comma before it.
   ByteView fields(const Outgoing& one);
@@ -86,6 +86,7 @@ class SharedTexts {
   const Entry* id_entry_ = nullptr;
   std::string id_;
   size_t id_prefix_ = 0;
+  std::string id_text_;
   ByteView encoded_fields_;
   std::string fields_;
   const Piece* envelope_piece_ = nullptr;

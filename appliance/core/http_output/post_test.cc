@@ -97,6 +97,19 @@ TEST_F(BatchQueueTest, a_batch_ends_when_it_is_full_or_old) {
   EXPECT_EQ(queue.events(), 3u);
 }
 
+TEST_F(BatchQueueTest, two_futures_of_one_memory_give_their_batches_other_ids) {
+  const auto id_with = [this](const std::string& later) {
+    Random same(1);
+    BatchQueue resumed(1000, 1s, same);
+    resumed.add(lines(1, 0, "a\n"), now);
+    resumed.add(lines(1, 2, later), now);
+    return resumed.take(now + 1s)->id;
+  };
+  EXPECT_NE(id_with("b\n"), id_with("c\n"));
+  EXPECT_EQ(id_with("b\n"), id_with("b\n"));
+  EXPECT_EQ(id_with("b\n").size(), 32u);
+}
+
 TEST_F(BatchQueueTest, batches_settle_in_their_order) {
   queue.add(lines(1, 0, "a\n"), now);
   Batch* const first = queue.take(now + 1s);
@@ -329,10 +342,10 @@ TEST_F(RequestTest, elasticsearch_gets_documents_with_the_identity_of_their_even
   const BodyOptions options{Format::elasticsearch, "here", {}};
   const std::string origin = kOrigin.hex();
   EXPECT_EQ(body_of(request({lines(16, 0, "a\nb\n")}), options),
-            "{\"create\":{\"_id\":\"" + origin + "-10-0\"}}\n" +
+            "{\"create\":{\"_id\":\"" + origin + "-10-0-c1d04330\"}}\n" +
                 "{\"@timestamp\":\"2023-11-14T22:13:20.000Z\",\"message\":\"a\",\"category\":\"clicks\",\"site\":"
                 "\"here\"}\n" +
-                "{\"create\":{\"_id\":\"" + origin + "-10-2\"}}\n" +
+                "{\"create\":{\"_id\":\"" + origin + "-10-2-d280b0c4\"}}\n" +
                 "{\"@timestamp\":\"2023-11-14T22:13:20.000Z\",\"message\":\"b\",\"category\":\"clicks\",\"site\":"
                 "\"here\"}\n");
 }

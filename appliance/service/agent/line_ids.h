@@ -1,6 +1,6 @@
 // LineIds: gives the lines of source files their event ids. A line keeps its id over a start only if its content is
 // proved to be the same. All other lines get the epoch of the present run, so a restored disk uses no id twice
-// (docs/event_ids.md).
+// (service/events/docs/event_identity.md).
 //
 //   store  a/e/<8 id, big-endian>  u8 version 1, then IdHistory; written at a start and at an orderly stop
 //   file   RunOptions::ids_file  the progress of the present run; never synced. A slot of 64 bytes for each file:

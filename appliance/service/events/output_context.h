@@ -49,8 +49,9 @@ struct OutputContext {
   port::Kafka* kafka = nullptr;  // null: the machine has no client
   const ElapsedClock* clock = nullptr;
   RenewedIds* renewed_ids = nullptr;
+  const DataLevel* level = &kCurrentLevel;  // see envelope::Here
 
-  envelope::Here here() const { return {self, settings.node.name, settings.node.site}; }
+  envelope::Here here() const { return {self, settings.node.name, settings.node.site, level}; }
   /// Returns nullopt if the upstream sends no envelopes.
   std::optional<envelope::Here> envelopes() const { return upstream.envelope ? std::optional(here()) : std::nullopt; }
 };

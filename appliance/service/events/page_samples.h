@@ -1,5 +1,5 @@
 // PageSamples: samples of the events of one page of SeenEvents. They show when an origin that was rolled back or cloned
-// gives a known id to another event (service/link/docs/rollbacks.md). Pure.
+// gives a known id to another event (docs/event_identity.md). Pure.
 //
 // Encoding, varints unless noted: latest time of a message, first and length of the contested range, number of samples,
 // each: distance from the previous position, size << 2 | form, u32 hash.

@@ -1,6 +1,9 @@
 // PauseWatch: notices that this virtual machine has stood still. One that resumes from a snapshot of its memory looks
 // like that, too: its own clocks continue at the moment of the snapshot, but the hypervisor's hardware clock has gone
 // on. Event plane's loop.
+//
+// Two cases need it. Until `finalize`, the ids at outputs have no hash. And if the node restarts or changes its relay
+// before it meets its receiver again, only that receiver's samples can show new events, and old ones are far apart.
 #pragma once
 
 #include <functional>

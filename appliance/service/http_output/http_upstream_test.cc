@@ -62,7 +62,8 @@ struct HttpUpstreamTest : testing::Test {
     for (const test::LineSource::Letter& letter : source.letters) sum += count_newlines(letter.payload);
     return sum;
   }
-  static http::Response refuse_bad(const http::Request& r) { return {.status = r.body.contains("bad") ? 400 : 200}; }
+  /// The space keeps the hexadecimal digits of an id from matching.
+  static http::Response refuse_bad(const http::Request& r) { return {.status = r.body.contains("bad ") ? 400 : 200}; }
   link::ReceiverStatus receiver(size_t at = 0) const { return upstream->status().receivers.at(at); }
   ~HttpUpstreamTest() override { upstream.reset(); }
 };
@@ -750,7 +751,7 @@ TEST_F(HttpUpstreamTest, documents_that_elasticsearch_refuses_all_wait_for_a_pro
   server.respond = [](const http::Request& r) {
     std::string items;
     for (size_t n = count_newlines(r.body) / 2; n > 0; --n) items += R"(,{"create":{"status":400}})";
-    if (!r.body.contains("bad")) return http::Response{.body = R"({"errors":false})"};
+    if (!r.body.contains("bad ")) return http::Response{.body = R"({"errors":false})"};
     return http::Response{.body = R"({"errors":true,"items":[)" + items.substr(1) + "]}"};
   };
   source.add(1, "a", lines("bad", 100));

@@ -2,6 +2,9 @@
 // It then numbers its events a second time, and the server refuses them as duplicates. But the server cannot have an
 // event that entered this node after the output was opened, and that was never sent. If it refuses such an event, the
 // ids are renewed. Event plane's loop.
+//
+// The hash in the ids (core/envelope/envelope.h) replaces this class, but begins only at `finalize`. So delete it in
+// the release after 0.5.0, together with RenewedIds::stream_of() and S3Output::note_rollback().
 #pragma once
 
 #include <cstdint>

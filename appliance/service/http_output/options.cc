@@ -97,6 +97,7 @@ Result<std::unique_ptr<UpstreamOutput>> open_http_output(const OutputContext& co
   PH_ASSIGN(HttpUpstreamOptions options, http_upstream_options(context.settings, from, context.read_secret));
   options.tls = context.tls;
   options.body.self = context.self;
+  options.body.level = context.level;
   RenewedIds& ids = *context.renewed_ids;
   options.body.stream_of = std::bind_front(&RenewedIds::stream_of, &ids);
   if (options.body.format == post::Format::elasticsearch) {

@@ -1,7 +1,5 @@
 #include "service/kafka/record_writer.h"
 
-#include <fmt/format.h>
-
 #include <algorithm>
 #include <cctype>
 
@@ -43,19 +41,19 @@ port::KafkaRecord RecordWriter::record_of(const post::Piece& event, const std::s
     const StreamId stream = options_.stream_of ? options_.stream_of(block) : block.id.stream;
     if (stream != block.id.stream) (renewed_ = block).id.stream = stream;
     const event::Block& sent = stream == block.id.stream ? block : renewed_;
-    envelope::append_id(id_, sent, 0);
-    id_prefix_ = id_.rfind('-') + 1;
+    envelope::append_id_prefix(id_, sent);
+    id_prefix_ = id_.size();
+    hashed_ = options_.here.hashes_ids();
     if (options_.envelopes) envelope_.emplace(sent, options_.here);
   }
+  const event::Details details = event::details_at(block, event.offset);
+  ByteView value = event::original_text(event.line(), details.fields, value_);
   id_.resize(id_prefix_);
-  id_.append(fmt::format("{:x}", event.position()));
-  ByteView value = event.line();
+  envelope::append_id_rest(id_, block, {event.position(), value, details.time_ns}, hashed_);
   if (options_.envelopes) {
     value_.clear();
     envelope_->append(value_, event.offset);
     value = value_;
-  } else {
-    value = event::original_text(value, event::details_at(block, event.offset).fields, value_);
   }
   return {topic, key_, value, id_, block.accepted_at};
 }

@@ -38,10 +38,11 @@ class RecordWriter {
   std::string fill(const std::string& text, const event::Block& block) const;
 
   const RecordOptions options_;
-  const post::Entry* entry_ = nullptr;  // of the last record; the next four members belong to it
+  const post::Entry* entry_ = nullptr;  // of the last record; the next five members belong to it
   event::Block renewed_;                // its block, if `stream_of` changes the id
   std::string key_;
   size_t id_prefix_ = 0;
+  bool hashed_ = false;
   std::optional<envelope::Envelope> envelope_;
   std::string id_;
   std::string value_;

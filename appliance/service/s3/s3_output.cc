@@ -146,7 +146,8 @@ S3Output::S3Output(const relay::OutputContext& context)
             .node = context.settings.node.name,
             .envelopes = context.upstream.envelope,
             .fields = context.upstream.http->fields,
-            .stream_of = std::bind_front(&relay::RenewedIds::stream_of, &ids_)},
+            .stream_of = std::bind_front(&relay::RenewedIds::stream_of, &ids_),
+            .level = context.level},
       connections_(context.upstream.connections),
       client_(std::in_place, context.upstream, context.tls, loop, network_, context.crypto, context.read_secret),
       ledger_(ledger_options(context), context.store, context.crypto),
@@ -241,7 +242,8 @@ void S3Output::on_past_day(const AttemptPtr& attempt, const http::Response& resp
 }
 
 /// If the next key of a series has other events, this machine has resumed from a snapshot of its memory, or is a clone.
-/// Its new events would get the ids of those, and a reader would discard them as duplicates.
+/// Until `finalize` adds the hash, its new events would get the ids of those, and a reader would discard them. So this
+/// and on_past_day() stay until the release after 0.5.0.
 void S3Output::note_rollback(Attempt& attempt, const http::Response& response) {
   const ByteView digest = response.fields.single(bucket::kDigestField);
   if (response.status >= 300 || digest.empty() || digest == attempt.digest) return;
