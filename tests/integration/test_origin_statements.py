@@ -9,6 +9,7 @@ from harness.certified import datacenter, expect_senders, sender
 from harness.deployment_audit import audit
 from harness.faketime import shifted_clock
 from harness.fleet import gateways
+from harness.output_servers import Rsyslog
 from harness.relayed import Relayed, stored, wait_rows
 from harness.reloads import changed, reload
 from harness.shops import DOOR, SHOPS, TO_MQTT, Shops, expect, grant, wait_subscribed
@@ -92,6 +93,21 @@ def test_a_message_that_a_relay_publishes_and_picks_up_keeps_its_name(net, shops
     shops.client(sender(shops, relay, "shop-1")).publish("up/x", b"1", 1)
     expect_senders(application, ("from/shop-1/up/x", "shop-1"))
     assert (receiver(relay)["statements"], receiver(dc)["statements"]) == (2, 1), "nothing of shop-2 goes to the datacenter"
+
+
+def test_a_shop_keeps_its_name_as_the_host_of_syslog_messages(net, sites, request):
+    siem = Rsyslog(net)
+    request.addfinalizer(siem.end)
+    siem.start()
+    dc = net.node("dc", receiver={"dir": None}, upstreams={"siem": siem.keys}, routes=[{"name": "all", "to": ["siem"]}],
+                  tls=sites.tls("dc"))
+    shop = sites.shop(sites.relay(dc))
+    shop.tables["node"]["site"] = "lisbon"
+    shop.write_config()
+    net.start()
+    sites.send(shop, 1)
+    text = wait_until(lambda: siem.out.exists() and siem.out.read_text(), 60, dc.status)
+    assert text.count("shop-1") == 2 and "lisbon" not in text, text
 
 
 def test_events_over_two_relays_are_stored_once(net, sites):
