@@ -18,6 +18,7 @@ enum class ReleaseFeature : uint8_t {
   retention_for_space,
   session_eviction,
   hashed_ids,
+  retention_of_unconfirmed,
 };
 
 struct ReleaseFeatureRow {
@@ -36,6 +37,8 @@ inline constexpr ReleaseFeatureRow kReleaseFeatures[] = {
     {ReleaseFeature::session_eviction, DataLevel::v0_4_0, "absent MQTT sessions are evicted when queues fill the disk"},
     {ReleaseFeature::hashed_ids, DataLevel::v0_5_0,
      "ids at outputs and in envelopes end with a hash of the event; flush first, or a retry is stored twice"},
+    {ReleaseFeature::retention_of_unconfirmed, DataLevel::v0_5_0,
+     "on a nearly full disk, retain_age and retain_size also apply to the newest 1 GiB of unconfirmed chunks"},
 };
 
 constexpr const ReleaseFeatureRow& feature_row(ReleaseFeature feature) {

@@ -82,20 +82,38 @@ void add_clock_alarm(std::vector<admin::Alarm>& to, WallTime now, bool overdue) 
         shows + "; check the network and the time servers, or run `posthouse system set-time`");
 }
 
-void add_consumer_alarms(std::vector<admin::Alarm>& to, const chunk::Consumers& consumers,
-                         const settings::Files& files) {
+/// Returns the reason why the lag of a consumer endangers its events, or its senders; empty if it does not.
+std::string danger_of(const chunk::Lag& lag, const settings::Files& files, std::string_view category, WallTime now,
+                      uint64_t free_bytes) {
+  if (files.consumer_lag_max && lag.bytes > files.consumer_lag_max->value / 2)
+    return "retention keeps at most " + admin::human_bytes(files.consumer_lag_max->value);
+  if (lag.bytes > free_bytes / 2) return "only " + admin::human_bytes(free_bytes) + " of the disk are free";
+  if (files.consumer_lag_max) return {};
+  const settings::Category& own = settings::options_of(files, category);
+  const auto exceeds = [&lag](const std::optional<Bytes>& limit) { return limit && lag.bytes > limit->value; };
+  const std::optional<Duration> age = own.retain_age ? own.retain_age : files.retain_age;
+  if (exceeds(own.retain_size) || exceeds(files.retain_size))
+    return "those beyond retain_size stay only until the disk is nearly full";
+  if (age && lag.since && now - *lag.since > *age)
+    return "those beyond retain_age stay only until the disk is nearly full";
+  return {};
+}
+
+void add_consumer_alarms(std::vector<admin::Alarm>& to, const chunk::Consumers& consumers, const settings::Files& files,
+                         WallTime now, port::Files& disk) {
+  if (consumers.all().empty()) return;
+  const auto space = disk.space(files.dir);
   for (const auto& [category, named] : consumers.all())
     for (const auto& [name, consumer] : named) {
-      const std::string about = ("consumer " + name).append(" of ").append(category);
-      if (consumer.lag.bytes > files.consumer_lag_max.value / 2)
-        add(to, "consumer_lagging", about,
-            admin::human_bytes(consumer.lag.bytes) + " are not confirmed; retention keeps at most " +
-                admin::human_bytes(files.consumer_lag_max.value));
+      const std::string danger = danger_of(consumer.lag, files, category, now, space ? space->available : UINT64_MAX);
+      if (!danger.empty())
+        add(to, "consumer_lagging", ("consumer " + name).append(" of ").append(category),
+            admin::human_bytes(consumer.lag.bytes) + " are not confirmed; " + danger);
     }
 }
 
 /// Adds the consumer with the oldest unconfirmed chunk to the alarms of that disk. Small chunks can use up its inodes
-/// long before their bytes reach the lag limit.
+/// long before their bytes raise `consumer_lagging`.
 void name_slowest_consumer(std::vector<admin::Alarm>& alarms, const std::string& disk,
                            const chunk::Consumers& consumers) {
   WallTime oldest = WallTime::max();
@@ -137,9 +155,10 @@ std::vector<admin::Alarm> AlarmRules::conditions(const MachineFacts& facts) {
   add_spool_alarms(to);
   if (const auto& receiver = assembly_.settings()->receiver; receiver && !receiver->dir.empty()) {
     const chunk::Consumers& consumers = assembly_.storage().consumers();
-    add_consumer_alarms(to, consumers, *receiver);
+    add_consumer_alarms(to, consumers, *receiver, loop_.wall_now(), files_);
     const chunk::FilesSink* const sink = assembly_.events().files();
-    const bool upgraded = sink && !level_has(assembly_.storage().data_level(), ReleaseFeature::retention_for_space);
+    const bool upgraded =
+        sink && !level_has(assembly_.storage().data_level(), ReleaseFeature::retention_of_unconfirmed);
     const auto chunks =
         consumers.all().empty() && !upgraded ? std::nullopt : files_.stat(receiver->dir).value_or(std::nullopt);
     for (const auto& [device, reserve] : assembly_.storage().reserves()) {

@@ -37,7 +37,7 @@ struct Files {
   uint32_t categories_max = limits::kCategoriesMax;
   std::optional<Duration> retain_age;
   std::optional<Bytes> retain_size;
-  Bytes consumer_lag_max{uint64_t{1} << 30};
+  std::optional<Bytes> consumer_lag_max;  // nullopt: unconfirmed chunks stay until the disk is short
   std::optional<Bytes> quota;
   OnQuota on_quota = OnQuota::block;
   Timezone timezone = Timezone::local;

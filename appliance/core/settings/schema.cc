@@ -232,10 +232,12 @@ const Table<Receiver>& receiver_table() {
               "are deleted.")
               .like("\"50GiB\"")
               .formerly("max"),
-          size<Receiver, Bytes>(
+          size<Receiver, std::optional<Bytes>>(
               "consumer_lag_max", &Receiver::consumer_lag_max, 1_MiB, {kTiB.value * 1024},
               "Size of the newest chunks of each category that stay in spite of retain_age and retain_size, for as "
-              "long as a named consumer has not confirmed them. Half of it raises an alarm."),
+              "long as a named consumer has not confirmed them, even on a full disk. Half of it raises an alarm. "
+              "Default: all unconfirmed chunks stay until the disk is nearly full.")
+              .like("\"10GiB\""),
           size<Receiver, std::optional<Bytes>>(
               "quota", &Receiver::quota, 1_MiB, {kTiB.value * 1024},
               "Size of all categories together at which on_quota applies to all events.")

@@ -144,11 +144,13 @@ constexpr AlarmKind kAlarmKinds[] = {
      "Make the change that the alarm names. For a line of the file, run `posthouse config apply FILE`; in a fleet, "
      "correct the template and sign it again. `posthouse acl remove ID` removes a stored rule."},
     {"consumer_lagging", Severity::warning,
-     "A named consumer has not confirmed more than half of receiver.consumer_lag_max. Beyond that size, retention "
-     "deletes its events.",
-     "Start the consumer, raise the limit, or remove the consumer with `posthouse events forget`."},
-    {"consumer_missed_events", Severity::error, "Retention has deleted events that a named consumer had not confirmed.",
-     "Speed up the consumer, or raise receiver.consumer_lag_max. Then run `posthouse alarms resolve "
+     "The unconfirmed events of a named consumer exceed retain_age, retain_size, half of the free disk space, or half "
+     "of receiver.consumer_lag_max. A nearly full disk, or that limit, can cost the consumer events.",
+     "Start the consumer, enlarge the disk, or remove the consumer with `posthouse events forget`."},
+    {"consumer_missed_events", Severity::error,
+     "Retention has deleted events that a named consumer had not confirmed, because the disk was nearly full or at "
+     "receiver.consumer_lag_max.",
+     "Speed up the consumer, or raise the limits of retention. Then run `posthouse alarms resolve "
      "consumer_missed_events`."},
     {"data_not_encrypted", Severity::error,
      "system.encrypt is set, but the data partition was made without encryption.",

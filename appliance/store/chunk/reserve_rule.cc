@@ -1,6 +1,7 @@
 #include "store/chunk/reserve_rule.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "base/release_features.h"
 #include "store/chunk/retention.h"
@@ -42,10 +43,11 @@ Usage excess_at_reserve(const commit::DiskReserve& reserve, const port::DiskSpac
   return out;
 }
 
-RemovalPreview::RemovalPreview(Usage excess, const std::vector<const Category*>& categories) : excess_(excess) {
-  for (const Category* c : categories) {
-    by_age_.emplace(c->holding.oldest_ns.value_or(0), candidates_.size());
-    candidates_.push_back({c, c->holding.removable.chunks});
+RemovalPreview::RemovalPreview(Usage excess, std::vector<Candidate> candidates)
+    : excess_(excess), candidates_(std::move(candidates)) {
+  for (size_t i = 0; i < candidates_.size(); ++i) {
+    const Holding& holding = candidates_[i].category->holding;
+    by_age_.emplace(holding.oldest_ns.value_or(holding.spared.oldest_ns.value_or(0)), i);
   }
 }
 

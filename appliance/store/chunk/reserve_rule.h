@@ -27,8 +27,14 @@ class RemovalPreview {
  public:
   static constexpr uint64_t kChunksMax = 50'000;  // examined; then the result is partial
 
-  /// Each category must have a removable chunk. It must outlive this object, and must not be scanned meanwhile.
-  RemovalPreview(Usage excess, const std::vector<const Category*>& categories);
+  struct Candidate {
+    const Category* category = nullptr;  // must outlive the preview, and must not be scanned meanwhile
+    uint64_t removable = 0;              // chunks; at least one
+    ChunkName next = {};                 // the earlier ones are in `taken`
+    Usage taken = {};
+  };
+
+  RemovalPreview(Usage excess, std::vector<Candidate> candidates);
 
   /// Disk thread. Examines about `budget` files.
   void step(port::Files& files, int64_t budget);
@@ -36,12 +42,6 @@ class RemovalPreview {
   ReservePreview result() const;
 
  private:
-  struct Candidate {
-    const Category* category = nullptr;
-    uint64_t removable = 0;  // chunks
-    ChunkName next = {};     // the earlier ones are in `taken`
-    Usage taken = {};
-  };
   Result<> take_oldest(port::Files& files, size_t index);
 
   Usage excess_;

@@ -37,11 +37,15 @@ Result<Holding> Retention::look(const AgeClock& clock, int64_t& budget) {
   PH_ASSIGN(const uint64_t open_bytes, measure_open());
   while (found.complete) {
     PH_ASSIGN(const auto next, removable(open_bytes));
-    if (!next) break;
-    const bool old = rule_.keep && clock.age_of(next->modified_ns) > *rule_.keep;
-    const bool much = rule_.max && index_.total().bytes > *rule_.max;
-    if (!old && !much) {
+    if (!next) {
+      PH_TRY(find_first_spared(found.spared, clock));
+      if (found.spared.oldest_ns) found.spared.usage = index_.total();
+      break;
+    }
+    const bool old = too_old(*next, clock);
+    if (!old && !too_much()) {
       PH_ASSIGN(const Usage for_consumers, kept(open_bytes));
+      if (!rule_.needed_max) found.spared.usage = for_consumers;
       found.removable = index_.total();
       found.removable -= for_consumers;
       found.oldest_ns = next->modified_ns;
@@ -57,7 +61,7 @@ Result<Holding> Retention::look(const AgeClock& clock, int64_t& budget) {
   return found;
 }
 
-Result<Usage> Retention::remove_oldest(Holding& holding) {
+Result<Usage> Retention::remove_oldest(Holding& holding, const AgeClock& clock) {
   holding.oldest_ns.reset();
   PH_ASSIGN(const uint64_t open_bytes, rule_.needed ? measure_open() : Result<uint64_t>(0));
   PH_ASSIGN(const auto chunk, removable(open_bytes));
@@ -66,7 +70,34 @@ Result<Usage> Retention::remove_oldest(Holding& holding) {
   if (!removed) return Usage{};
   holding.removable -= chunk->usage;
   if (const auto next = removable(open_bytes).value_or(std::nullopt)) holding.oldest_ns = next->modified_ns;
+  if (!holding.oldest_ns) (void)find_first_spared(holding.spared, clock);  // the next scan repeats it
   return chunk->usage;
+}
+
+Result<Usage> Retention::remove_spared(Holding& holding, const AgeClock& clock) {
+  holding.spared.oldest_ns.reset();
+  PH_ASSIGN(const uint64_t open_bytes, measure_open());
+  PH_ASSIGN(const auto chunk, oldest_closed());
+  if (!chunk || rule_.needed_max || index_.total().bytes + open_bytes <= rule_.needed_min) return Usage{};
+  PH_ASSIGN(const bool removed, remove(*chunk, too_old(*chunk, clock) ? deleted_.expired : deleted_.over_max));
+  if (!removed) return Usage{};
+  holding.spared.usage -= chunk->usage;
+  (void)find_first_spared(holding.spared, clock);  // the next scan repeats it
+  return chunk->usage;
+}
+
+/// Describes the oldest chunk in `spared`. Call it only if that chunk is not removable.
+Result<> Retention::find_first_spared(Spared& spared, const AgeClock& clock) {
+  if (!rule_.needed || rule_.needed_max) return {};
+  PH_ASSIGN(const auto chunk, oldest_closed());
+  if (!chunk) return {};
+  spared.oldest_ns = chunk->modified_ns;
+  spared.overdue = too_old(*chunk, clock) || too_much();
+  return {};
+}
+
+bool Retention::too_old(const ChunkFile& chunk, const AgeClock& clock) const {
+  return rule_.keep && clock.age_of(chunk.modified_ns) > *rule_.keep;
 }
 
 /// Everything below the link's target is complete and never written to again. The link is unknown before the recovery.
@@ -84,12 +115,17 @@ Result<uint64_t> Retention::measure_open() {
   return bytes;
 }
 
-/// Returns the oldest chunk, if it is closed and no consumer keeps it.
-Result<std::optional<ChunkFile>> Retention::removable(uint64_t open_bytes) {
+Result<std::optional<ChunkFile>> Retention::oldest_closed() {
   PH_ASSIGN(auto chunk, index_.oldest(directory_));
   if (!chunk || !category_.recovered || chunk->name >= category_.linked) return std::nullopt;
-  if (rule_.needed && index_.total().bytes + open_bytes <= rule_.needed_max && end_of(*chunk) > *rule_.needed)
-    return std::nullopt;
+  return chunk;
+}
+
+/// Returns the oldest chunk, if it is closed and no consumer keeps it.
+Result<std::optional<ChunkFile>> Retention::removable(uint64_t open_bytes) {
+  PH_ASSIGN(auto chunk, oldest_closed());
+  const bool within_limit = index_.total().bytes + open_bytes <= rule_.needed_max.value_or(UINT64_MAX);
+  if (chunk && rule_.needed && within_limit && end_of(*chunk) > *rule_.needed) return std::nullopt;
   return chunk;
 }
 
@@ -99,7 +135,8 @@ Result<Usage> Retention::kept(uint64_t open_bytes) {
   PH_ASSIGN(const auto first, directory_.find(rule_.needed->chunk));
   const bool confirmed = first && end_of(*first) <= *rule_.needed;
   PH_ASSIGN(const Usage needed, index_.from(directory_, confirmed ? next_name(first->name, 0) : rule_.needed->chunk));
-  const uint64_t max = rule_.needed_max - std::min(rule_.needed_max, open_bytes);
+  if (!rule_.needed_max) return needed;
+  const uint64_t max = *rule_.needed_max - std::min(*rule_.needed_max, open_bytes);
   if (needed.bytes <= max || needed.chunks == 0) return needed;
   const uint64_t chunks = max / std::max<uint64_t>(needed.bytes / needed.chunks, 1);
   return Usage{chunks, max, chunks * (needed.disk / needed.chunks)};

@@ -1,6 +1,7 @@
 // Retention: deletes closed chunks by age and by size, the oldest first. It never deletes the target of `_current` or a
-// later chunk, so never the open one, and keeps the chunks that a named consumer needs, up to a limit. Owned by the
-// files sink; it runs on the disk thread in its flush(), and examines a limited number of files with each group.
+// later chunk, so never the open one, and spares the chunks that a named consumer needs, up to the operator's limit or
+// until the disk is short. Owned by the files sink; it runs on the disk thread in its flush(), and examines a limited
+// number of files with each group.
 // The limits count the bytes of the files. Their blocks and inodes count only at the disk reserve (reserve_rule.h).
 //
 // The age of a chunk is the time since its last write. A clock that jumps ahead makes no file old: the jump is
@@ -24,9 +25,10 @@ inline constexpr uint64_t kInodeReserves = 3;
 
 struct KeepRule {
   std::optional<Duration> keep;
-  std::optional<uint64_t> max;          // bytes of closed chunks
-  std::optional<Position> needed = {};  // of the slowest named consumer
-  uint64_t needed_max = 0;              // bytes of the newest chunks that stay for it
+  std::optional<uint64_t> max;              // bytes of closed chunks
+  std::optional<Position> needed = {};      // of the slowest named consumer
+  std::optional<uint64_t> needed_max = {};  // bytes of the newest chunks that stay for it; nullopt: all
+  uint64_t needed_min = 0;                  // the same on a short disk, if there is no `needed_max`
   uint64_t recounted = ChunkIndex::kRecounted;
 };
 
@@ -55,13 +57,21 @@ struct Removed {
   bool operator==(const Removed&) const = default;
 };
 
+/// The closed chunks that stay for a consumer only until the disk is short.
+struct Spared {
+  Usage usage;
+  std::optional<int64_t> oldest_ns;  // modification time of the first of them, if no other chunk precedes it
+  bool overdue = false;              // without the consumer, a limit of the category would have deleted that chunk
+};
+
 /// Result of a scan.
 struct Holding {
   uint64_t bytes = 0;                // of all chunks that remain
   uint64_t chunks = 0;               // closed ones
   Usage removable;                   // closed chunks that do not stay for a consumer
   std::optional<int64_t> oldest_ns;  // modification time of the first of these
-  bool complete = true;              // false: the budget ended the scan, and the next one continues
+  Spared spared;
+  bool complete = true;  // false: the budget ended the scan, and the next one continues
 };
 
 /// The chunks of one category that a group has deleted.
@@ -83,10 +93,16 @@ class Retention {
   /// Updates the index and deletes chunks by the rule. A file that cannot be deleted stays and is tried again.
   Result<Holding> look(const AgeClock& clock, int64_t& budget);
   /// Deletes the oldest chunk for a limit of all categories, and updates the result of look(). Returns the freed space.
-  Result<Usage> remove_oldest(Holding& holding);
+  Result<Usage> remove_oldest(Holding& holding, const AgeClock& clock);
+  /// Does the same for the oldest spared chunk, on a short disk.
+  Result<Usage> remove_spared(Holding& holding, const AgeClock& clock);
 
  private:
+  Result<std::optional<ChunkFile>> oldest_closed();
   Result<std::optional<ChunkFile>> removable(uint64_t open_bytes);
+  bool too_old(const ChunkFile& chunk, const AgeClock& clock) const;
+  bool too_much() const { return rule_.max && index_.total().bytes > *rule_.max; }
+  Result<> find_first_spared(Spared& spared, const AgeClock& clock);
   Result<bool> remove(const ChunkFile& chunk, Removed& counter);
   Result<Usage> kept(uint64_t open_bytes);
   Result<uint64_t> measure_open();

@@ -18,6 +18,12 @@ constexpr int64_t kFilesPerGroup = 512;  // examined; the lines of the group wai
 constexpr std::string_view kOneUsedUp = "quota exceeded";
 constexpr std::string_view kAllUsedUp = "quota of all received files exceeded";
 
+/// Returns the bytes of a category's newest chunks that stay for a consumer even on a short disk. Release 0.4.0 kept
+/// 1 GiB, and an upgrade deletes no stored data.
+uint64_t needed_min(DataLevel level) {
+  return level_has(level, ReleaseFeature::retention_of_unconfirmed) ? 0 : uint64_t{1} << 30;
+}
+
 void add(Removed& sum, const Removed& more) {
   sum.chunks += more.chunks;
   sum.bytes += more.bytes;
@@ -26,7 +32,10 @@ void add(Removed& sum, const Removed& more) {
 }  // namespace
 
 void ScanWork::count_removed(Totals& to) const {
-  for (const Removal& r : removals) add(to.over_max, r.deleted.over_max);
+  for (const Removal& r : removals) {
+    add(to.expired, r.deleted.expired);
+    add(to.over_max, r.deleted.over_max);
+  }
   for (const Scan& s : scans) {
     add(to.expired, s.deleted.expired);
     add(to.over_max, s.deleted.over_max);
@@ -70,7 +79,8 @@ KeepRule StoredSizes::rule_of(const Category& c) const {
   KeepRule rule{c.options->retain_age ? c.options->retain_age : options_.retain_age};
   if (c.options->retain_size) rule.max = c.options->retain_size->value;
   if (options_.consumers) rule.needed = options_.consumers->first_needed(c.chunks.name);
-  rule.needed_max = options_.consumer_lag_max.value;
+  if (options_.consumer_lag_max) rule.needed_max = options_.consumer_lag_max->value;
+  rule.needed_min = needed_min(options_.data_level());
   if (!used_up(c).empty()) rule.recounted = kFilesPerGroup;  // events wait for the deletion of any chunk
   return rule;
 }
@@ -84,9 +94,11 @@ ScanWork StoredSizes::next_work() {
   work.preview = previewing_.get();
   if (!work.scans.empty() || work.preview) return work;
   work.excess = excess_;
+  work.over_size = over_size();
   for (const auto& [name, c] : categories_.all())
-    if (can_give_up_chunks(*c)) work.removals.push_back({c.get(), rule_of(*c), c->holding});
-  PH_ASSERT(!work.removals.empty(), "an excess consists of removable chunks");
+    if (can_give_up_chunks(*c) || c->holding.spared.oldest_ns)
+      work.removals.push_back({c.get(), rule_of(*c), c->holding});
+  PH_ASSERT(!work.removals.empty(), "an excess consists of removable or spared chunks");
   return work;
 }
 
@@ -115,26 +127,42 @@ Result<Holding> StoredSizes::scan(ScanWork::Scan& scan, const AgeClock& ages, in
   return found;
 }
 
-/// Removes the oldest chunks of all categories.
+/// Removes the oldest chunks of all categories. A spared chunk takes its turn only for the reserve, and only if a limit
+/// would have deleted it without its consumer.
 void StoredSizes::remove_oldest(ScanWork& work) {
-  const auto age = [](const ScanWork::Removal& r) { return r.holding.oldest_ns.value_or(INT64_MAX); };
+  static constexpr int64_t kNoChunk = INT64_MAX;
+  const auto age = [&work](const ScanWork::Removal& r) {
+    const Spared& spared = r.holding.spared;
+    const bool may_go = work.excess.bytes == 0 && (spared.overdue || work.over_size > 0);
+    return r.holding.oldest_ns.value_or(may_go ? spared.oldest_ns.value_or(kNoChunk) : kNoChunk);
+  };
+  const auto exhausted = [&] {
+    return std::ranges::all_of(work.removals, [&](const auto& each) { return age(each) == kNoChunk; });
+  };
+  if (exhausted()) work.excess = {};
   for (int64_t budget = kFilesPerGroup; budget > 0 && work.excess != Usage{}; budget -= Retention::kUnlinkCost) {
     ScanWork::Removal& r = *std::ranges::min_element(work.removals, {}, age);
     Category& c = *r.category;
-    const auto directory = files_.open_directory(c.chunks.path);
-    const Usage freed =
-        directory
-            ? Retention(**directory, c.chunks, c.index, r.rule, r.deleted).remove_oldest(r.holding).value_or(Usage{})
-            : Usage{};
+    const bool spared = !r.holding.oldest_ns;
+    Usage freed;
+    if (const auto directory = files_.open_directory(c.chunks.path)) {
+      Retention retention(**directory, c.chunks, c.index, r.rule, r.deleted);
+      freed = (spared ? retention.remove_spared(r.holding, work.ages) : retention.remove_oldest(r.holding, work.ages))
+                  .value_or(Usage{});
+    }
     r.freed += freed;
-    if (work.excess.bytes == 0) r.freed_for_space += freed;
+    if (work.excess.bytes == 0 && !spared) r.freed_for_space += freed;
     work.excess -= freed;
-    if (freed.chunks > 0 && r.holding.oldest_ns) continue;
-    // If chunks remain, another program is deleting them, or they cannot be deleted. Others must not go instead.
-    r.holding.oldest_ns.reset();
-    work.excess -= std::exchange(r.holding.removable, {});
-    if (std::ranges::none_of(work.removals, [](const auto& each) { return each.holding.oldest_ns.has_value(); }))
-      work.excess = {};
+    work.over_size -= std::min(work.over_size, freed.bytes);
+    if (freed.chunks == 0) {
+      r.holding.oldest_ns.reset();
+      r.holding.spared.oldest_ns.reset();
+    }
+    // If removable chunks remain, another program is deleting them, or they cannot be deleted. If spared ones remain,
+    // they are within the limits. The excess has counted on both, and others must not go instead.
+    if (!r.holding.oldest_ns) work.excess -= std::exchange(r.holding.removable, {});
+    if (spared && age(r) == kNoChunk) work.excess -= r.holding.spared.usage;
+    if (exhausted()) work.excess = {};
   }
 }
 
@@ -196,47 +224,84 @@ Usage StoredSizes::removable_by_size() const {
   return removable;
 }
 
-/// Returns how much the oldest chunks of all categories exceed the total size, and the room at the disk reserve.
-Usage StoredSizes::excess() const {
-  const Usage removable = removable_by_size();
-  Usage out;
-  if (removable.chunks == 0) return out;
-  if (const auto space = files_.space(options_.dir); space && options_.reserve)
-    out = excess_at_reserve(*options_.reserve, *space, removable, options_.data_level());
-  if (options_.retain_size) out.bytes = removable.bytes - std::min(removable.bytes, options_.retain_size->value);
+uint64_t StoredSizes::over_size() const {
+  if (!options_.retain_size) return 0;
+  uint64_t bytes = 0;
+  for (const auto& [name, c] : categories_.all()) bytes += c->holding.removable.bytes + c->holding.spared.usage.bytes;
+  return bytes - std::min(bytes, options_.retain_size->value);
+}
+
+/// Returns the most that a category can give up for the reserve. If a limit covers its first spared chunk, all spared
+/// ones count, because only a search would find the last one that it covers.
+Usage StoredSizes::deletable(const Category& c, DataLevel level, uint64_t over_size) const {
+  const Spared& spared = c.holding.spared;
+  if (!can_give_up_chunks(c) && !spared.oldest_ns) return {};
+  Usage out = c.holding.removable;
+  if ((spared.overdue || over_size > 0) && c.holding.bytes > needed_min(level)) out += spared.usage;
   return out;
 }
 
-/// Returns the excess that only a higher data level has.
-Usage StoredSizes::excess_after_finalizing(const Usage& removable) const {
+Usage StoredSizes::deletable(DataLevel level) const {
+  const uint64_t over = over_size();
+  Usage out;
+  for (const auto& [name, c] : categories_.all()) out += deletable(*c, level, over);
+  return out;
+}
+
+/// Returns how much the oldest chunks of all categories exceed the total size, and the room at the disk reserve.
+Usage StoredSizes::excess() const {
   const DataLevel level = options_.data_level();
-  if (level_has(level, ReleaseFeature::retention_for_space) || !options_.reserve) return {};
+  const Usage most = deletable(level);
+  Usage out;
+  if (most.chunks == 0) return out;
+  if (const auto space = files_.space(options_.dir); space && options_.reserve)
+    out = excess_at_reserve(*options_.reserve, *space, most, level);
+  const uint64_t removable = removable_by_size().bytes;
+  if (options_.retain_size) out.bytes = removable - std::min(removable, options_.retain_size->value);
+  return out;
+}
+
+bool StoredSizes::may_delete_more_after_finalizing() const {
+  const DataLevel level = options_.data_level();
+  const bool spares = options_.consumers && !options_.consumers->all().empty() && !options_.consumer_lag_max;
+  return options_.reserve && (!level_has(level, ReleaseFeature::retention_for_space) ||
+                              (spares && !level_has(level, ReleaseFeature::retention_of_unconfirmed)));
+}
+
+/// Returns the excess that only a higher data level has, from the deletable chunks at both levels.
+Usage StoredSizes::excess_after_finalizing(const Usage& now, const Usage& then) const {
+  if (!may_delete_more_after_finalizing()) return {};
   const auto space = files_.space(options_.dir);
   if (!space) return {};
-  Usage out = excess_at_reserve(*options_.reserve, *space, removable, kCurrentLevel);
-  out -= excess_at_reserve(*options_.reserve, *space, removable, level);
+  Usage out = excess_at_reserve(*options_.reserve, *space, then, kCurrentLevel);
+  out -= excess_at_reserve(*options_.reserve, *space, now, options_.data_level());
   return out;
 }
 
 void StoredSizes::begin_preview() {
-  const Usage waiting = excess_after_finalizing(removable_by_size());
+  const Usage waiting = excess_after_finalizing(deletable(options_.data_level()), deletable(kCurrentLevel));
   // A full disk stays as it is for days, and must not cost the same search in each round.
   if (std::exchange(previewed_excess_, waiting) == waiting && !preview_.categories.empty()) return;
   if (waiting == Usage{}) {
     preview_ = {};
     return;
   }
-  std::vector<const Category*> candidates;
+  const uint64_t over = over_size();
+  std::vector<RemovalPreview::Candidate> candidates;
   for (const auto& [name, c] : categories_.all())
-    if (can_give_up_chunks(*c)) candidates.push_back(c.get());
-  previewing_ = std::make_unique<RemovalPreview>(waiting, candidates);
+    if (const uint64_t chunks = deletable(*c, kCurrentLevel, over).chunks; chunks > 0)
+      candidates.push_back({c.get(), chunks});
+  previewing_ = std::make_unique<RemovalPreview>(waiting, std::move(candidates));
 }
 
 /// "Nothing would be deleted" must not be the answer merely because the node has just started, or because the disk has
 /// become short since the last round.
 ReservePreview StoredSizes::preview() const {
   constexpr Usage kUnknown{.chunks = uint64_t{1} << 60, .disk = uint64_t{1} << 60};
-  if (!needed() || excess_after_finalizing(scanned_ ? removable_by_size() : kUnknown) == Usage{}) return {};
+  if (!needed()) return {};
+  const Usage waiting = scanned_ ? excess_after_finalizing(deletable(options_.data_level()), deletable(kCurrentLevel))
+                                 : excess_after_finalizing({}, kUnknown);
+  if (waiting == Usage{}) return {};
   ReservePreview out = preview_;
   out.counting = out.categories.empty();
   return out;
@@ -246,7 +311,7 @@ ReservePreview StoredSizes::preview() const {
 /// margin within a second, and then wait for the other nine.
 uint64_t StoredSizes::bytes_until_shortage() const {
   if (!options_.reserve || !level_has(options_.data_level(), ReleaseFeature::retention_for_space) ||
-      removable_by_size().chunks == 0)
+      deletable(options_.data_level()).chunks == 0)
     return UINT64_MAX;
   const auto space = files_.space(options_.dir);
   if (!space) return UINT64_MAX;

@@ -43,6 +43,7 @@ struct ScanWork {
   std::vector<Removal> removals;
   RemovalPreview* preview = nullptr;
   Usage excess;  // that the removals have to free: `bytes` for receiver.retain_size, the others for the reserve
+  uint64_t over_size = 0;  // bytes by which the closed chunks exceed receiver.retain_size, with the spared ones
   AgeClock ages;
   bool ran = false;
 
@@ -95,8 +96,12 @@ class StoredSizes {
   void set_holding(Category& c, const Holding& holding);
   void count_removals(ScanWork::Removal& removal);
   Usage removable_by_size() const;
+  uint64_t over_size() const;
+  Usage deletable(const Category& c, DataLevel level, uint64_t over_size) const;
+  Usage deletable(DataLevel level) const;
   Usage excess() const;
-  Usage excess_after_finalizing(const Usage& removable) const;
+  Usage excess_after_finalizing(const Usage& now, const Usage& then) const;
+  bool may_delete_more_after_finalizing() const;
   void begin_preview();
   uint64_t bytes_until_shortage() const;
   void end_round();
