@@ -87,6 +87,7 @@ inline constexpr Kind kKinds[] = {
     {"evacuation", keys("n/evacuation"), version(1), "0.1.0", skip, skip},
     {"dashboard_history", keys("n/history/"), version(1), "0.3.0", skip, skip},
     {"elapsed_clock", keys("n/clock"), version(1), "0.4.0", skip, skip},
+    {"session_space", keys("n/session-space"), version(1), "0.5.0", skip, skip},
     {"key_set", keys("j/jwks"), kNoVersion, "0.2.0", skip, skip},
     {"write_copy", keys("w/"), version(1), "0.3.0", fail, fail},
     {"store_journal", kFile, version(1), "0.1.0", count, fail},

@@ -169,8 +169,9 @@ Result<std::unique_ptr<BrokerPlane>> BrokerPlane::open(const settings::Settings&
     };
     out->membership_->start(std::move(hooks));
   }
-  out->storage_watch_ = std::make_unique<StorageWatch>(ports.loop, storage.data_reserve(),
-                                                       out->broker_->budgets().disk(), ports.broker.compact_store);
+  out->storage_watch_ =
+      std::make_unique<StorageWatch>(ports.loop, storage.data_reserve(), ports.store, storage.committer(),
+                                     out->journal_->usage, out->broker_->budgets().disk(), ports.broker.compact_store);
   out->clients_ = std::make_unique<admin::ClientsApi>(out->broker_->session_query(), settings.node.name);
   out->messages_ = std::make_unique<admin::MessagesApi>(out->broker_->message_query(), settings.node.name);
   return out;

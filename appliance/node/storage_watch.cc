@@ -3,7 +3,9 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/coding.h"
 #include "base/log.h"
+#include "base/stored_records.h"
 #include "core/session/records.h"
 
 namespace ph::node {
@@ -17,12 +19,37 @@ constexpr uint64_t kUrgentMin = 1ull << 20;       // the first two if the garbag
 constexpr uint64_t kUrgentShare = 16;
 constexpr Duration kLookSoon = 100ms;
 constexpr Duration kPeakPeriod = 3s;
+constexpr Duration kWritePause = 1s;
+constexpr uint8_t kSpaceVersion = stored::version("session_space");
+constexpr std::string_view kSpaceKey = stored::prefix("session_space");
+
+session::BudgetFloor load_floor(port::KeyedStore& store, const commit::DiskReserve& reserve) {
+  const auto disk = reserve.usable();
+  const uint64_t capacity = disk ? std::min(disk->total - 2 * reserve.reserve_of(*disk), kFreeMax) : kFreeMax;
+  const auto value = store.get(kSpaceKey);
+  if (value && !*value) return {std::nullopt, capacity};
+  Reader in(value ? ByteView(**value) : ByteView());
+  const auto version = in.fixed<uint8_t>();
+  const session::BudgetFloor::State state{.largest = in.varint(), .former = in.varint()};
+  if (in.ok() && version == kSpaceVersion) return {state, capacity};
+  stored::skipping("session_space");
+  return {std::nullopt, capacity};
+}
 
 }  // namespace
 
-StorageWatch::StorageWatch(port::Loop& loop, const commit::DiskReserve& reserve, session::DiskPool& disk,
+StorageWatch::StorageWatch(port::Loop& loop, const commit::DiskReserve& reserve, port::KeyedStore& store,
+                           commit::Committer& committer, const broker::StoredBytes& stored, session::DiskPool& disk,
                            Compact compact)
-    : loop_(loop), reserve_(reserve), disk_(disk), compact_(std::move(compact)), timer_(loop.make_timer()) {
+    : loop_(loop),
+      reserve_(reserve),
+      committer_(committer),
+      stored_(stored),
+      disk_(disk),
+      floor_(load_floor(store, reserve)),
+      compact_(std::move(compact)),
+      timer_(loop.make_timer()) {
+  disk_.set_floor(floor_.bytes());
   look();
 }
 
@@ -46,6 +73,24 @@ void StorageWatch::measure() {
   if (!spare) return;
   const uint64_t coming = compacting_ ? garbage : 0;
   disk_.set_free(steady_spare(std::min(*spare, kFreeMax), garbage) + coming, garbage - coming);
+  // During a compaction, a part of the garbage counts twice, and the floor would remember that.
+  if (!compacting_ && stored_.complete()) update_floor();
+}
+
+/// A node without stored messages writes nothing, so that it stays idle while other programs use its disk.
+void StorageWatch::update_floor() {
+  floor_.observe(disk_.used(), disk_.size());
+  disk_.set_floor(floor_.bytes());
+  if (disk_.used() == 0 || loop_.now() < write_at_ || !floor_.differs_from(written_)) return;
+  written_ = floor_.state();
+  write_at_ = loop_.now() + kWritePause;
+  std::string value;
+  put_fixed<uint8_t>(value, kSpaceVersion);
+  put_varint(value, written_.largest);
+  put_varint(value, written_.former);
+  port::WriteBatch batch;
+  batch.put(std::string(kSpaceKey), std::move(value));
+  committer_.request_alone(std::move(batch), [] {}, commit::Sync::later);
 }
 
 /// The store writes its new files before it deletes the old ones, so each of its compactions takes tens of MB for a

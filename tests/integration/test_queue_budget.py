@@ -7,10 +7,10 @@ import pytest
 
 from harness import wire
 from harness.client import Closed, Session
-from harness.disks import alarm_codes, free_bytes, needs_root, small_disk  # noqa: F401
+from harness.disks import alarm_codes, fill, free_bytes, needs_root, small_disk  # noqa: F401
 from harness.forms import long_form
 from harness.sessions import drain, publish_all
-from harness.waiting import wait_until
+from harness.waiting import holds_for, wait_until
 
 
 @pytest.fixture
@@ -92,6 +92,29 @@ def test_a_file_that_exists_for_a_moment_evicts_no_session(broker):
     time.sleep(1)  # the broker checks its budget twice in this time
     os.unlink(ballast.name)
     expect_all(node, "away", sent)
+
+
+@needs_root
+@pytest.mark.parametrize("end, size", [(None, 110_000), ("kill", 50_000)])
+def test_a_disk_that_another_program_fills_evicts_no_session(broker, end, size):
+    node = broker("200m")
+    sent = {}
+    for name in "abcd":
+        subscriber(node, name, name).disconnect()
+        sent[name] = publish(node, name, 100, size)
+    ballast = node.data / "ballast"
+    fill(ballast)
+    wait_until(lambda: "disk_full" in alarm_codes(node), 30, node.status)
+    if end:
+        getattr(node, end)()
+        os.truncate(ballast, ballast.stat().st_size - 20_000_000)  # a start needs some
+        node.start(60)
+    # The broker keeps 100 MiB free, so this leaves it 3 MB.
+    os.truncate(ballast, max(ballast.stat().st_size - (100 * 2**20 + 3_000_000 - free_bytes(node.data)), 0))
+    # The broker allows 6 s for a compaction, and after a start 30 s for the return of its clients.
+    holds_for(lambda: dropped(node) == 0, 35 if end else 8)
+    for name, payloads in sent.items():
+        expect_all(node, name, payloads)
 
 
 @needs_root

@@ -53,29 +53,19 @@ class DiskPool : public BudgetPool {
   /// Sets the free size; later charges reduce it. `garbage`: deleted bytes that the store still occupies, and that
   /// `bytes` does not include. They count for the budget, so that no session is evicted because of them.
   void set_free(uint64_t bytes, uint64_t garbage = 0) {
-    const uint64_t all = used() + bytes;
-    set_size(all);
+    set_size(used() + bytes);
     garbage_ = garbage;
-    if (bytes > 0)
-      peak_ = std::max<uint64_t>(peak_, all);
-    else if (!measured_)
-      opening_ = all;
     measured_ = true;
   }
+  /// Sets the least budget (budget_floor.h).
+  void set_floor(uint64_t bytes) { floor_ = bytes; }
   /// Call before charging bytes that were on the disk at the start. They do not reduce the free space.
   void add_found(uint64_t bytes) {
-    if (!measured_) return;
-    set_size(size() + bytes);
-    opening_ += bytes;
+    if (measured_) set_size(size() + bytes);
   }
 
-  /// Returns the stored bytes above which sessions are evicted: three quarters of the space. If another program fills
-  /// the disk, the space shrinks to nothing, and all sessions would lose their messages. So the budget stays at a
-  /// quarter of the largest space so far, or at what was stored if the disk has been full since the start.
-  uint64_t budget() const {
-    const uint64_t least = peak_ > 0 ? std::max(peak_ / 4, kBudgetMin) : opening_ + kBudgetMin;
-    return std::max((size() + garbage_) / 4 * 3, least);
-  }
+  /// Returns the stored bytes above which sessions are evicted: three quarters of the space, but at least the floor.
+  uint64_t budget() const { return std::max<uint64_t>({(size() + garbage_) / 4 * 3, floor_, kBudgetMin}); }
   uint64_t excess() const {
     const uint64_t stored = used();
     return stored - std::min(stored, budget());
@@ -90,8 +80,7 @@ class DiskPool : public BudgetPool {
  private:
   static constexpr uint64_t kBudgetMin = uint64_t{1} << 20;
   std::atomic<uint64_t> garbage_{0};
-  std::atomic<uint64_t> peak_{0};     // the largest size while some space was free
-  std::atomic<uint64_t> opening_{0};  // the stored bytes of a start on a full disk
+  std::atomic<uint64_t> floor_{0};
   std::atomic<bool> can_evict_{true};
   std::atomic<bool> awaits_compaction_{false};
   bool measured_ = false;

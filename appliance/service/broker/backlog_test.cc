@@ -180,8 +180,9 @@ TEST_P(Backlogs, a_connected_subscriber_is_evicted_only_when_it_is_stuck) {
   EXPECT_EQ(rig.broker().budgets().disk().used(), 0U);
 }
 
-TEST_P(Backlogs, a_disk_that_another_program_fills_evicts_no_small_backlog) {
+TEST_P(Backlogs, a_full_disk_evicts_no_backlog_below_the_floor) {
   rig.broker().budgets().disk().set_free(80'000'000);
+  rig.broker().budgets().disk().set_floor(20'000'000);
   BacklogReader& away = join("t/#:1");
   leave(away);
   publish(100, 1, "t/x", 40'000);

@@ -37,6 +37,8 @@ class StoredBytes {
   size_t remove(uint64_t number, size_t bytes);
   /// Returns the bytes from before the start that have been counted so far.
   uint64_t found() const { return found_; }
+  /// Returns whether all of those are counted.
+  bool complete() const { return uncounted_from_ >= uncounted_below_; }
   /// See DiskPool::makes_room().
   bool makes_room() const { return budget_ && budget_->pools->disk.makes_room(); }
 
