@@ -68,7 +68,6 @@ enum class DropReason : uint8_t {
   route_damaged,
   spool_copy_damaged,
   dead_letters_removed,
-  dead_letters_deleted,
   upstream_discards,
   // Inputs
   source_vanished,
@@ -317,9 +316,6 @@ constexpr DropKind kind_of(DropReason reason) {
     case dead_letters_removed:
       return {"", "dead_letters_removed", operators, kReportedOnDisk, "event",
               "of dead letters that an operator dropped", "dead_letters_removed_events_total"};
-    case dead_letters_deleted:
-      return {"dead_letters_deleted", "dead_letters_deleted", nobody, kReportedSinceStart, "dead letter",
-              "deleted, because a route keeps 65 files of 16 MiB", "dead_letters_deleted_total"};
     case upstream_discards:
       return {"upstream_discards", "upstream_discards", nobody, kReportedSinceReload, "event",
               "rejected by an OTLP server in a request that it accepted", "http_upstream_discarded_events_total"};

@@ -67,8 +67,6 @@ DropTotals drops_of(const Assembly& assembly, const std::vector<admin::RouteRow>
   add_file_drops(assembly, to);
   for (const relay::UpstreamOutput* upstream : events.targets().upstreams())
     add_counted(upstream->metrics(), "upstream " + upstream->status().name, to);
-  to.push_back({DropReason::dead_letters_deleted, assembly.settings()->node.data_dir + "/dead-letters",
-                assembly.storage().dead_letters().deleted()});
   add_counted(values_of(events.copies().counters), "cluster", to);
   if (const BrokerPlane* broker = assembly.broker()) add_counted(values_of(broker->journal().stats()), "broker", to);
   return totals;

@@ -77,7 +77,6 @@ void fill_spools(const Assembly& assembly, admin::Status& s) {
   for (const auto* logs : {&queues.retries(), &queues.received()})
     for (const RetryQueue& q : *logs) add_log(*q.log);
   for (const RouteQueue& moved : queues.moved()) add_log(*moved.log);
-  s.dead_letters_deleted = assembly.storage().dead_letters().deleted();
   std::map<std::string, uint64_t> refused;  // events by route, including those that were refused again
   for (const admin::RouteRow& row : s.routes)
     if (row.counters.dead_lettered > 0) refused[row.route] += row.counters.dead_lettered;

@@ -38,7 +38,8 @@ def test_the_page_of_metrics_has_those_of_the_releases_and_of_a_node(net):
     served = "".join(output("curl", "-s", "--unix-socket", node.folder / "api.sock", "http://node/metrics")
                      for node in (far, edge))
     released = "".join(path.read_text() for path in (TREE / "tests/interface/releases").iterdir())
-    names = set(re.findall(r"^# TYPE (\w+)", served, re.M) + re.findall(r"^metric (\w+) => ", released, re.M))
+    removed = re.findall(r'"[\d.]+: metric (\w+) => \*"', (TREE / "tests/interface/exceptions.toml").read_text())
+    names = set(re.findall(r"^metric (\w+) => ", released, re.M)) - set(removed) | set(re.findall(r"^# TYPE (\w+)", served, re.M))
     page = (TREE / "docs/reference/metrics.md").read_text()
     assert len(names) > 200 and not {name for name in names if f"`{name}`" not in page}
     net.stop()

@@ -159,10 +159,6 @@ constexpr AlarmKind kAlarmKinds[] = {
      "`posthouse dead-letter list` shows the reasons. Correct them and run `posthouse dead-letter retry --all`, or "
      "give "
      "the events up with `posthouse dead-letter remove`."},
-    {"dead_letters_deleted", Severity::warning,
-     "A route had more dead letters than it keeps, so the oldest ones were deleted.",
-     "Retry or remove the others; `posthouse dead-letter list` shows them. Then run `posthouse alarms resolve "
-     "dead_letters_deleted`."},
     {"dead_letters_wait", Severity::error, "The disk has no room for more dead letters, so their sources wait.",
      "Free space, or run `posthouse dead-letter remove`."},
     {"descriptors_exhausted", Severity::warning,

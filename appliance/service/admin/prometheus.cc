@@ -34,8 +34,6 @@ constexpr MetricFamily kClock{"clock_synchronized", "1 if the clock is synchroni
 constexpr MetricFamily kWorkerLag{"worker_lag_seconds", "Time until a broker worker begins a new task."};
 constexpr MetricFamily kDeadLetters{"dead_letters", "Dead letters that wait for an operator."};
 constexpr MetricFamily kDeadLetterEvents{"dead_letter_events", "Events in dead letters that wait for an operator."};
-constexpr MetricFamily kDeadLettersDeleted{"dead_letters_deleted_total",
-                                           "Dead letters deleted because their route had too many."};
 constexpr MetricFamily kMaskOverruns{
     "mask_overruns_total", "Events whose end was redacted because a redaction filter reached its scan limit."};
 
@@ -240,7 +238,6 @@ std::string to_prometheus(const Status& s) {
     out.add(kDeadLetters, {{"route", row.route}}, row.letters);
     out.add(kDeadLetterEvents, {{"route", row.route}}, row.waiting_events);
   }
-  out.add(kDeadLettersDeleted, {}, s.dead_letters_deleted);
   out.add(kMaskOverruns, {}, s.mask_overruns);
   if (s.agent) out.add(s.agent->numbers);
   for (const auto* section : {&s.receiver, &s.process.fleet, &s.mqtt})

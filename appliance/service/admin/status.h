@@ -203,8 +203,7 @@ struct Status {
   std::vector<UpstreamRow> upstreams;
   std::vector<SpoolRow> spool;
   std::vector<DeadLetterRow> dead_letters;
-  uint64_t dead_letters_deleted = 0;  // since the start, with the oldest files
-  uint64_t mask_overruns = 0;         // of the agent and all inputs
+  uint64_t mask_overruns = 0;  // of the agent and all inputs
   std::optional<AgentRow> agent;
   std::vector<InputRow> inputs;
   std::optional<Numbers> receiver;

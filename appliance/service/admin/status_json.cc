@@ -170,7 +170,6 @@ constexpr Column<Status> kStatusColumns[] = {
     {"upstreams", "array", "", PH_NESTED(kUpstreamColumns, row.upstreams)},
     {"spool", "array", "", PH_NESTED(kSpoolColumns, row.spool)},
     {"dead_letters", "array", "", PH_NESTED(kDeadLetterColumns, row.dead_letters)},
-    {"dead_letters_deleted", "integer", "", PH_VALUE(row.dead_letters_deleted)},
     {"mask_overruns", "integer", "", PH_VALUE(row.mask_overruns)},
     {"", "optional object", "", PH_NESTED(kAgentColumns, row.agent)},
     {"receiver", "optional object", "", PH_NESTED(kNumberColumns, row.receiver)},

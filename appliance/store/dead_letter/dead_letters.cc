@@ -303,14 +303,6 @@ Result<> DeadLetterFiles::rotate(const std::string& name, Route& route) {
     PH_TRY(files_.rename_new(path(name), path(name) + "." + std::to_string(number)));
     count_file(name + ".log");
     count_file(name + ".log." + std::to_string(number));
-    for (size_t i = 0; i + kFilesKept <= old.size(); ++i) {
-      const std::string oldest = directory_ + "/" + old[i].name;
-      const uint64_t letters = std::max<uint64_t>(letters_in(oldest), 1);
-      log_error("dead_letters_deleted", {{"route", name}, {"file", old[i].name}, {"letters", letters}});
-      deleted_.fetch_add(letters, std::memory_order_relaxed);
-      tolerate(files_.unlink(oldest));
-      count_file(old[i].name);
-    }
   }
   PH_TRY(files_.sync_directory(directory_));
   route.file.reset();

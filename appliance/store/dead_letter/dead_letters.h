@@ -9,8 +9,8 @@
 //  skipped
 // Damaged bytes between whole frames are skipped: the reader searches for the next magic with a valid CRC.
 //
-// A file that reached kFileBytes, or that could not be written or synced, is renamed to <route>.log.<n>, n growing. The
-// latest kFilesKept of those stay; an older one is deleted, and its letters are counted (deleted()).
+// A file that reached kFileBytes, or that could not be written or synced, is renamed to <route>.log.<n>, n growing.
+// Only the operator removes letters. Their limit is the disk: if `admit` refuses them, their sources wait.
 #pragma once
 
 #include <atomic>
@@ -30,7 +30,6 @@
 namespace ph::dead_letter {
 
 inline constexpr uint64_t kFileBytes = 16ull << 20;
-inline constexpr size_t kFilesKept = 64;
 inline constexpr size_t kRecentMax = 1024;  // letters per route that are compared to detect repeated ones
 
 class DeadLetterFiles final : public port::DeadLetters {
@@ -50,10 +49,8 @@ class DeadLetterFiles final : public port::DeadLetters {
   Result<> forget(const std::string& route, const std::set<std::string>& ids);
   /// Any thread. Returns true if the latest letters were refused because of missing space; their sources retry.
   bool waiting() const { return waiting_.load(std::memory_order_relaxed); }
-  /// Any thread. Returns the number of letters that were deleted with the oldest files since the start.
-  uint64_t deleted() const { return deleted_.load(std::memory_order_relaxed); }
-  /// Counts the letters of one file from an earlier run. Returns false if all files are counted. A route can have a
-  /// gigabyte of them, so other work of the disk thread should run between the calls.
+  /// Counts the letters of one file from an earlier run. Returns false if all files are counted. A route can have
+  /// gigabytes of them, so other work of the disk thread should run between the calls.
   bool count_next_file();
   /// Any thread. Returns the number of letters in the counted files, by route.
   std::map<std::string, uint64_t> letters() const;
@@ -81,7 +78,6 @@ class DeadLetterFiles final : public port::DeadLetters {
   uint64_t file_bytes_;
   Admit admit_;
   std::atomic<bool> waiting_ = false;
-  std::atomic<uint64_t> deleted_ = 0;
   std::map<std::string, Route> routes_;
   std::map<std::string, Total> totals_;  // by route; never removed
   std::atomic<const Total*> newest_total_ = nullptr;

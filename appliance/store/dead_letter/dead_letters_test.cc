@@ -139,7 +139,7 @@ TEST_F(DeadLetterTest, a_failed_write_or_sync_moves_on_to_a_new_file_and_loses_n
 }
 
 TEST_F(DeadLetterTest, their_number_follows_rotation_removal_and_restarts) {
-  for (uint64_t n = 0; n < 4 * kFilesKept; ++n) {
+  for (uint64_t n = 0; n < 256; ++n) {
     if (n % 50 == 0) open(100);
     ASSERT_TRUE(letters->append({letter(2 * n), letter(2 * n + 1)}));
     if (n % 7 == 3) {
@@ -148,18 +148,16 @@ TEST_F(DeadLetterTest, their_number_follows_rotation_removal_and_restarts) {
     for (bool more = n % 50 == 0; more;) more = letters->count_next_file();
     ASSERT_EQ(letters->letters()["r"], firsts().size()) << n;
   }
-  EXPECT_GT(letters->deleted(), 0U);
 }
 
-TEST_F(DeadLetterTest, old_files_are_bounded) {
+TEST_F(DeadLetterTest, no_letter_is_deleted_however_many_files_there_are) {
   open(200);
   for (uint64_t n = 1; n <= 800; ++n) ASSERT_TRUE(letters->append({letter(n)}));
   auto kept = firsts();
   EXPECT_EQ(kept.back(), 800u);
-  EXPECT_LT(kept.size(), 400u);
+  EXPECT_EQ(kept.size(), 800u);
   for (size_t i = 1; i < kept.size(); ++i) EXPECT_EQ(kept[i], kept[i - 1] + 1);
-  EXPECT_LE(files.list(kDir)->size(), kFilesKept + 1);
-  EXPECT_EQ(letters->deleted(), kept.front() - 1);
+  EXPECT_GT(files.list(kDir)->size(), 100u);
 }
 
 TEST_F(DeadLetterTest, every_cut_and_every_flipped_bit_costs_at_most_the_letters_it_touches) {

@@ -819,7 +819,6 @@ export type Status = {
     letters: number;
     waiting_events: number;
   } & Metrics>;
-  dead_letters_deleted: number;
   mask_overruns: number;
   agent?: Metrics;
   kept_files?: Array<{
