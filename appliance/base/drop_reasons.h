@@ -15,7 +15,6 @@ enum class DropReason : uint8_t {
   session_removed,
   session_expired,
   session_expired_by_setting,
-  session_expired_by_default,
   session_evicted,
   session_queue_limit,
   session_queue_full,
@@ -28,7 +27,7 @@ enum class DropReason : uint8_t {
   receive_denied,
   publish_denied,
   group_without_member,
-  group_expired_by_default,
+  group_evicted,
   unrouted_expired,
   route_refused,
   // Retained messages
@@ -43,7 +42,7 @@ enum class DropReason : uint8_t {
   peer_kept_full,
   peer_session_ended,
   peer_subscribers_gone,
-  peer_group_expired_by_default,
+  peer_group_evicted,
   // Commands, in the datacenter
   command_expired,
   command_expired_by_setting,
@@ -157,10 +156,6 @@ constexpr DropKind kind_of(DropReason reason) {
       return {"", "session_expired_by_setting", operators, kOfSession, "message",
               "dropped with a session that expired at broker.session_expiry",
               "mqtt_messages_dropped_total", "session_ended"};
-    case session_expired_by_default:
-      return {"mqtt_session_expired", "session_expired_by_default", defaults, kOfSession, "message",
-              "dropped with a session that expired at the default of broker.session_expiry",
-              "mqtt_messages_dropped_total", "session_ended"};
     case session_evicted:
       return {"mqtt_session_evicted", "session_evicted", nobody, kOfSession, "message",
               "dropped with an offline session that made room for a new one at a limit of sessions",
@@ -203,9 +198,9 @@ constexpr DropKind kind_of(DropReason reason) {
       return {"", "group_without_member", client, kOfTopic, "message",
               "dropped, because their shared subscription had no member left",
               "mqtt_messages_dropped_total", "session_ended"};
-    case group_expired_by_default:
-      return {"mqtt_session_expired", "group_expired_by_default", defaults, kOfTopic, "message",
-              "dropped when the last member of a shared subscription was evicted, or expired by default",
+    case group_evicted:
+      return {"mqtt_session_evicted", "group_evicted", nobody, kOfTopic, "message",
+              "dropped when the last member of a shared subscription was evicted",
               "mqtt_messages_dropped_total", "session_ended"};
     case unrouted_expired:
       return {"", "unrouted_expired", client, kOfTopic, "message",
@@ -248,9 +243,9 @@ constexpr DropKind kind_of(DropReason reason) {
       return {"", "peer_subscribers_gone", client, kOfTopic, "message",
               "dropped in a cluster, because the clean sessions or the shared subscription had ended",
               "cluster_dropped_total"};
-    case peer_group_expired_by_default:
-      return {"mqtt_session_expired", "peer_group_expired_by_default", defaults, kOfTopic, "message",
-              "dropped in a cluster when the last member of a group was evicted, or expired by default",
+    case peer_group_evicted:
+      return {"mqtt_session_evicted", "peer_group_evicted", nobody, kOfTopic, "message",
+              "dropped in a cluster when the last member of a group was evicted",
               "cluster_dropped_total"};
     case command_expired:
       return {"", "command_expired", client, kOfGateway, "command",

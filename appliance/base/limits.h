@@ -67,6 +67,5 @@ inline constexpr size_t kTapBytesMax = 32 * 1024 * 1024;        // not yet in sp
 inline constexpr size_t kJournalSharedBytes = 8 * 1024 * 1024;  // not yet on disk, of all users: each can use half
 inline constexpr size_t kJournalBytesMax = 32 * 1024 * 1024;    // not yet on disk: further publishers wait, counted
 inline constexpr uint32_t kMqttSessionsMax = 100'000;
-inline constexpr Duration kV3SessionExpiry = std::chrono::days(30);  // clean session 0 of a 3.x client
 
 }  // namespace ph::limits

@@ -20,7 +20,7 @@ void limit_memory(const settings::OverloadProtection& from, const BrokerPorts& p
   const uint64_t limit = from.memory_max ? from.memory_max->value : ports.memory_bytes / 2;
   if (limit == 0) return;
   out.memory_max = limit / 2;
-  // Forgotten sessions stay for a month. On a small machine, they would use up the memory before their number reaches
+  // Forgotten sessions do not expire. On a small machine, they would use up the memory before their number reaches
   // its default limit, and new clients would be refused for overload.
   constexpr uint64_t kMemoryPerOfflineSession = 8UL * 1024;
   if (out.sessions_max <= limits::kMqttSessionsMax)

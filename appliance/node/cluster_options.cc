@@ -21,7 +21,7 @@ Result<cluster::Options> cluster_options(const settings::Settings& settings) {
 cluster::Policy cluster_policy(const settings::Cluster& from) {
   return {.waits_for_peers = from.ack_policy == settings::AckPolicy::peer,
           .absent_session = from.absent_session,
-          .spool_bytes_max = from.spool_max.value};
+          .spool_bytes_max = from.spool_max ? from.spool_max->value : cluster::kSpoolUnlimited};
 }
 
 admin::ClusterView cluster_view(const settings::Settings& settings, const cluster::Status& from) {

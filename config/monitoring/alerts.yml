@@ -40,7 +40,7 @@ groups:
           summary: "{{ $labels.instance }}: events were lost"
           description: "Reason {{ $labels.reason }}. Without a reason, another program removed acknowledged lines from a file."
       - alert: PosthouseDataLost
-        expr: posthouse_unresolved_loss{code!~"commands_expired|mqtt_session_expired"} > 0 or posthouse_alarms{code=~"events_missing|events_unconfirmed|member_given_up|records_quarantined"} > 0
+        expr: posthouse_unresolved_loss{code!="commands_expired"} > 0 or posthouse_alarms{code=~"events_missing|events_unconfirmed|member_given_up|records_quarantined"} > 0
         labels: {severity: error}
         annotations:
           summary: "{{ $labels.instance }} has lost data: {{ $labels.code }} {{ $labels.about }}"

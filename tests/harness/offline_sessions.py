@@ -3,6 +3,7 @@ from harness.client import Session
 from harness.sessions import drain
 
 DAY = 86400
+NO_EXPIRY = 2**32 - 2  # seconds; of MQTT 3 by default
 VERSION_5 = {"v": 5, "props": {"session_expiry": 3600}}
 
 

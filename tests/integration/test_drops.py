@@ -5,7 +5,6 @@ import pytest
 
 from harness.appending import audited
 from harness.client import Session
-from harness.clocks import clock, needs_faketime  # noqa: F401
 from harness.sessions import drain, publish_all
 from harness.shops import DOOR, SHOPS, Shops, expect, wait_subscribed
 from harness.waiting import eventually, wait_until
@@ -46,35 +45,36 @@ def check_lasting(node, code, severity, about):
     assert ACCOUNTED in audited(node)
 
 
-def leave_for_31_days(node, clock, *topics):  # noqa: F811
-    """Moves the monotonic clock, too, because only the time in which the broker runs counts."""
-    clock.set("+0")
-    node.launch(**{**clock.environment, "FAKETIME_DONT_FAKE_MONOTONIC": "0"}).wait_ready(60)
+def evict_offline_session(node, *topics):
     offline_session(node, *topics)
     wait_until(lambda: node.status()["mqtt"]["clients"] == 0)
-    clock.set("+31d")
+    return [Session(node.mqtt_port, f"new-{n}") for n in range(2)]
 
 
-@needs_faketime
-def test_an_expiry_by_the_default_is_a_lasting_warning(net, clock):  # noqa: F811
-    leave_for_31_days(node := net.node("broker", listener=True), clock)
+def test_an_eviction_is_a_lasting_alarm(net):
+    node = net.node("broker", listener=True, broker={"sessions_max": 2}).start()
+    newcomers = evict_offline_session(node)
     wait_balance(node, "sessions", **{"in": 37}, dropped=37)
 
     @eventually
     def _():
         assert node.status()["mqtt"]["dropped_session_ended"] == 37
-    assert "37 messages dropped with a session that expired at the default" in audited(node)  # once
-    check_lasting(node, "mqtt_session_expired", "warning", "session pump")
+    assert "37 messages dropped with an offline session that made room" in audited(node)  # once
+    for client in newcomers:
+        client.disconnect()
+    check_lasting(node, "mqtt_session_evicted", "error", "session pump")
 
 
-@needs_faketime
-@pytest.mark.parametrize("reason", ["group_expired_by_default", "peer_group_expired_by_default"])
-def test_the_default_expiry_of_the_last_member_of_a_group_is_a_warning(net, make_cluster, clock, reason):  # noqa: F811
-    (node,) = make_cluster("a") if reason.startswith("peer") else [net.node("broker", listener=True)]
-    leave_for_31_days(node, clock, "$share/pumps/t/#")
+@pytest.mark.parametrize("reason", ["group_evicted", "peer_group_evicted"])
+def test_the_eviction_of_the_last_member_of_a_group_is_an_alarm(net, make_cluster, reason):
+    limit = {"sessions_max": 2}
+    (node,) = make_cluster("a", broker=limit) if reason.startswith("peer") else [net.node("broker", listener=True, broker=limit)]
+    newcomers = evict_offline_session(node.start(60), "$share/pumps/t/#")
     wait_until(lambda: sum(row[3] for row in drops(node)) == 37, 30, lambda: str(drops(node)))
-    assert {row[:2] for row in drops(node)} == {(reason, "default")}  # once
-    wait_until(lambda: ("mqtt_session_expired", "warning") in [row[:2] for row in alarms(node)], 30, lambda: str(alarms(node)))
+    assert {row[:2] for row in drops(node)} == {(reason, "nobody")}  # once
+    wait_until(lambda: ("mqtt_session_evicted", "error") in [row[:2] for row in alarms(node)], 30, lambda: str(alarms(node)))
+    for client in newcomers:
+        client.disconnect()
 
 
 @pytest.mark.parametrize("reason, chooser, settings, how", [

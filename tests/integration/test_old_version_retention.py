@@ -9,7 +9,7 @@ from harness.clocks import needs_faketime
 from harness.devices import QUOTA_EXCEEDED
 from harness.disks import needs_root, small_disk  # noqa: F401
 from harness.faketime import shifted_clock
-from harness.offline_sessions import DAY, VERSION_5, check_kept, drops, expiry_of, subscriber
+from harness.offline_sessions import NO_EXPIRY, VERSION_5, check_kept, drops, expiry_of, subscriber
 from harness.sessions import publish_all
 from harness.waiting import holds_for, wait_until
 
@@ -94,7 +94,7 @@ def test_sessions_of_the_older_format_keep_their_expiry_and_can_go_back(net, pro
     node.stop()
     node.program = program
     node.launch(**shifted_clock("+3h")).wait_ready()
-    assert (expiry_of(node, "pump"), expiry_of(node, "new")) == (30 * DAY, 3600)  # once
+    assert (expiry_of(node, "pump"), expiry_of(node, "new")) == (NO_EXPIRY, 3600)  # once
     check_kept(node, "new", 20, **VERSION_5)
     node.stop()
     node.program = old

@@ -6,7 +6,7 @@ from harness.clocks import needs_faketime
 from harness.consuming import reload
 from harness.devices import connect
 from harness.faketime import shifted_clock
-from harness.offline_sessions import DAY, VERSION_5, check_kept, drops, expiry_of, subscriber
+from harness.offline_sessions import DAY, NO_EXPIRY, VERSION_5, check_kept, drops, expiry_of, subscriber
 from harness.sessions import publish_all
 from harness.waiting import wait_until
 
@@ -27,7 +27,7 @@ def test_the_downtime_of_the_broker_does_not_count(net, end):
     for days in (40, 80):
         getattr(node, end)()
         node.launch(**shifted_clock(f"+{days}d")).wait_ready()
-    assert expiry_of(node, "old-away") == 30 * DAY
+    assert expiry_of(node, "old-away") == NO_EXPIRY
     for name, how in kinds.items():
         check_kept(node, name, 20, **how)
     assert not drops(node)
@@ -47,9 +47,29 @@ def test_the_absence_before_a_restart_counts(net, clock):
     node.launch(**environment).wait_ready()
     assert node.status()["mqtt"]["sessions"] == 2  # once
     clock.set("+111d")
-    # The operator has written the value of the default, so it is a choice.
     wait_until(lambda: drops(node) == [("session_expired_by_setting", "session pump", 20)], 30, lambda: str(drops(node)))
-    assert Session(node.mqtt_port, "later").connack.present and "mqtt_session_expired" not in alarm_codes(node)  # once
+    assert Session(node.mqtt_port, "later").connack.present
+
+
+@needs_faketime
+@pytest.mark.parametrize("topic", ["t/#", "$share/pumps/t/#"])
+def test_a_session_of_version_3_keeps_its_messages_until_an_operator_sets_an_expiry(net, clock, topic):
+    clock.set("+0")
+    node = net.node("broker", listener=True)
+    node.launch(**{**clock.environment, "FAKETIME_DONT_FAKE_MONOTONIC": "0"}).wait_ready()
+    client = Session(node.mqtt_port, "pump")
+    client.subscribe(topic, 1)
+    client.disconnect()
+    subscriber(node, "forgotten").disconnect()
+    subscriber(node, "witness", **VERSION_5).disconnect()
+    publish_all(node, 20)
+    clock.set("+400d")
+    wait_until(lambda: drops(node), 30)
+    check_kept(node, "pump", 20)
+    node.tables.setdefault("broker", {})["session_expiry"] = "365d"
+    reload(node)
+    expected = {("session_expired", "session witness", 20), ("session_expired_by_setting", "session forgotten", 20)}
+    wait_until(lambda: set(drops(node)) == expected, 30, lambda: str(drops(node)))
 
 
 @pytest.mark.parametrize("change", [reload, lambda node: node.restart()], ids=["reload", "restart"])
@@ -94,3 +114,12 @@ def test_the_longest_absent_session_makes_room_with_an_alarm(net):
         check_kept(node, name, 20)
     for client in newcomers:
         client.nothing()
+
+
+@pytest.mark.parametrize("keys, seconds", [({}, 2**32 - 1), ({"session_expiry": "7d"}, 7 * DAY)])
+def test_a_bridge_asks_for_an_expiry_only_if_it_is_set(net, keys, seconds):
+    broker = net.node("broker", listener=True).start()
+    upstream = {"protocol": "mqtt", "addresses": [f"mqtt://127.0.0.1:{broker.mqtt_port}"], "client_id": "bridge", **keys}
+    net.node("gw", listener=True, upstreams={"hq": upstream}, routes=[{"name": "up", "topics": ["s/#"], "to": ["hq"]}]).start()
+    wait_until(lambda: broker.status()["mqtt"]["clients"] == 1, 30)
+    assert expiry_of(broker, "bridge") == seconds  # once

@@ -85,7 +85,8 @@ void ClusterSim::add_node(size_t node) {
   options.adjust = [this, node](settings::Settings& settings) {
     settings.node.disk_reserve.value = kDiskReserve;
     for (size_t i = 0; i < shape_.nodes; ++i) settings.cluster.peers.push_back(host(i));  // without [tls]
-    settings.cluster.spool_max.value = shape_.spool_bytes_max;
+    if (shape_.spool_bytes_max < ClusterShape().spool_bytes_max)
+      settings.cluster.spool_max = Bytes{shape_.spool_bytes_max};
     if (shape_.replicas > 0) settings.cluster.seeds = settings.cluster.peers;
     settings.cluster.replicas = shape_.replicas;
     settings.cluster.replicas_required = shape_.replicas_required;

@@ -49,7 +49,7 @@ struct ClientOptions {
   bool bridge_flag = false;  // 3.1.1: bit 7 of the protocol level, which means "no local" to some brokers
   std::string client_id;
   Duration keep_alive = 60s;
-  uint32_t session_expiry = 7 * 24 * 3600;  // seconds
+  uint32_t session_expiry = UINT32_MAX;  // seconds; this value means never
   Duration response_timeout = limits::kRequestTimeout;
   size_t packet_max = limits::kRecordMax - 128UL * 1024;  // received ones; a record adds its header and a longer topic
   std::vector<Subscription> subscriptions;

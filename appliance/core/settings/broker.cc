@@ -113,8 +113,7 @@ const Table<Broker>& broker_table() {
           duration<Broker, std::optional<Duration>>(
               "session_expiry", &Broker::session_expiry, 0s, 3650 * kDay,
               "Time after which the session of a disconnected client of version 3 is deleted. Downtime of the broker "
-              "does not count, and a new value also applies to clients that are offline. Default: 30d, with a warning "
-              "if a session expires with messages.")
+              "does not count, and a new value also applies to clients that are offline. Default: no expiry.")
               .like("\"30d\""),
           choice<Broker, Durability, Durability>(
               "durability", &Broker::durability, {{"fsync", Durability::fsync}, {"lazy", Durability::lazy}},

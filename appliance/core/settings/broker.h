@@ -36,7 +36,7 @@ enum class Durability { fsync, lazy };
 struct BrokerLimits {
   uint32_t wildcard_levels_max = limits::kWildcardLevelsMax;  // of filters with "+"
   uint32_t subscriptions_max = limits::kSubscriptionsMax;
-  std::optional<Duration> session_expiry;  // without a value, an expiry is not the operator's choice
+  std::optional<Duration> session_expiry;  // nullopt: sessions of MQTT 3 do not expire
   uint32_t sessions_max = limits::kMqttSessionsMax;
   uint32_t sessions_per_user_max = 0;     // 0: 80 % of sessions_max, at least 1000
   uint32_t sessions_per_address_max = 0;  // 0: 50 % of sessions_max, at least 1000
@@ -50,8 +50,10 @@ struct BrokerLimits {
   std::vector<Rewrite> rewrites;
   std::vector<AutoSubscribe> auto_subscriptions;
 
+  /// The default is 136 years, not the value for "never". Such a session has a timer and counts its absence like any
+  /// other, so a later setting applies to it.
   uint32_t session_expiry_seconds() const {
-    return static_cast<uint32_t>(session_expiry.value_or(limits::kV3SessionExpiry) / 1s);
+    return session_expiry ? static_cast<uint32_t>(*session_expiry / 1s) : UINT32_MAX - 1;
   }
 };
 

@@ -106,7 +106,9 @@ const Table<Cluster>& cluster_table() {
               "replicas, otherwise new."),
           size("spool_max", &Cluster::spool_max, 64_KiB, kTiB,
                "Disk space for messages that wait for one other node. When it is used up, further messages for "
-               "durable sessions on that node are refused, or dropped if it is down. At most half of the free disk."),
+               "durable sessions on that node are refused, or dropped if it is down. Default and maximum: half of the "
+               "free disk.")
+              .like("\"1GiB\""),
           integer("replicas", &Cluster::replicas, 0, 4,
                   "Number of other cores that store a copy of a node's durable sessions. Default: 1 with three or more "
                   "cores, otherwise 0.")

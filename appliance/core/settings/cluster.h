@@ -42,7 +42,7 @@ struct Cluster {
   std::vector<std::string> peers;  // see parse_cluster_peer(); may include this node
   AckPolicy ack_policy = AckPolicy::peer;
   AbsentSession absent_session = AbsentSession::automatic;
-  Bytes spool_max = 1_GiB;
+  std::optional<Bytes> spool_max;   // nullopt: only the disk limits it
   std::optional<ClusterRole> role;  // nullopt: core
   std::vector<std::string> seeds;   // as `peers`
   std::string dns;                  // see parse_cluster_dns()

@@ -70,7 +70,9 @@ std::vector<Key<MqttUpstream>> mqtt_upstream_keys() {
       duration(
           "session_expiry", &MqttUpstream::session_expiry, std::chrono::minutes(1), 365 * kDay,
           "With protocol = \"mqtt\": time for which the broker keeps the session, with messages for this node, after "
-          "the connection is lost. Brokers of version 3.1.1 decide this themselves."),
+          "the connection is lost. Brokers of version 3.1.1 decide this themselves. Default: as long as the broker "
+          "permits.")
+          .like("\"7d\""),
       integer("qos", &MqttUpstream::qos, 1, 2,
               "With protocol = \"mqtt\": QoS of published messages. 1: at least once. 2: exactly once, as long as the "
               "broker keeps the session. Default: the QoS of each message, but at least 1.")

@@ -26,7 +26,7 @@ struct MqttUpstream {
   MqttVersion version = MqttVersion::v5;
   std::string client_id;  // never empty after parse() if the protocol is mqtt
   Duration keep_alive = std::chrono::seconds(60);
-  Duration session_expiry = std::chrono::hours(24 * 7);
+  std::optional<Duration> session_expiry;  // nullopt: as long as the broker permits
   std::optional<uint32_t> qos;
   std::optional<bool> bridge_flag;  // always set after parse() if the protocol is mqtt
   std::optional<uint32_t> inflight_max;

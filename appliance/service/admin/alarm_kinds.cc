@@ -99,7 +99,8 @@ constexpr AlarmKind kAlarmKinds[] = {
     {"cluster_spool_full", Severity::critical,
      "The queue for another node is full. Messages for its durable sessions are dropped while it is absent, and "
      "otherwise refused.",
-     "Bring the node back, or raise cluster.spool_max. If it is gone for good: with a quorum, run `posthouse cluster "
+     "Bring the node back, free disk space, or raise cluster.spool_max if it is set. "
+     "If the node is gone for good: with a quorum, run `posthouse cluster "
      "force-leave`; without one, as with two cores, `posthouse cluster recover --running`; with static peers, delete "
      "it from cluster.peers and restart. On an appliance, restart with `posthouse system restart-node`."},
     {"cluster_spool_orphaned", Severity::error, "Messages wait for a node that is no longer in cluster.peers.",
@@ -331,14 +332,10 @@ constexpr AlarmKind kAlarmKinds[] = {
      "Raise broker.retained_max or broker.retained_per_user_max, or run `posthouse retained remove`. Then run "
      "`posthouse alarms resolve mqtt_retained_full`."},
     {"mqtt_session_evicted", Severity::error,
-     "An offline session was deleted with its messages, to make room for a new session.",
-     "Look for clients with random ids and Clean Session 0 in `posthouse clients list`, or raise broker.sessions_max. "
-     "Then run `posthouse alarms resolve mqtt_session_evicted`."},
-    {"mqtt_session_expired", Severity::warning,
-     "A session of MQTT 3 has expired with its messages, at the default of broker.session_expiry. Or a shared "
-     "subscription has lost its messages, because its last member expired that way or was evicted.",
-     "Set broker.session_expiry above the longest absence of a client. After an eviction, add disk space or raise "
-     "broker.sessions_max. Then run `posthouse alarms resolve mqtt_session_expired`."},
+     "An offline session was deleted with its messages, to make room for a new session. Or a shared subscription has "
+     "lost its messages, because its last member was evicted.",
+     "Look for clients with random ids and Clean Session 0 in `posthouse clients list`. Raise broker.sessions_max, "
+     "or add disk space. Then run `posthouse alarms resolve mqtt_session_evicted`."},
     {"no_quorum", Severity::error,
      "The node reaches no majority of the cores. Users, rules and configuration cannot be changed.",
      "Start the missing cores, or open port 6370 between them. If most of them are lost for good, run `posthouse "

@@ -173,8 +173,8 @@ void ClusterAlarms::add(const ClusterView& view, Instant now, WallTime wall, std
     if (p.spool_full)
       to.push_back({"cluster_spool_full", about,
                     p.state == cluster::PeerState::down
-                        ? "further messages for its durable sessions are dropped; bring it back or raise "
-                          "cluster.spool_max, or " +
+                        ? "further messages for its durable sessions are dropped; bring it back, free disk "
+                          "space or raise cluster.spool_max, or " +
                               removal_advice(view.membership)
                         : "messages for its durable sessions are refused until it takes those that wait"});
     if (p.up() && std::chrono::abs(p.clock_offset) > kClockOffsetMax)

@@ -54,8 +54,7 @@ Result<MqttUpstreamOptions> mqtt_upstream_options(const settings::Settings& sett
   out.client.bridge_flag = mqtt.bridge_flag.value_or(false);
   out.client.client_id = mqtt.client_id;
   out.client.keep_alive = mqtt.keep_alive;
-  out.client.session_expiry =
-      static_cast<uint32_t>(std::chrono::duration_cast<std::chrono::seconds>(mqtt.session_expiry).count());
+  if (mqtt.session_expiry) out.client.session_expiry = static_cast<uint32_t>(*mqtt.session_expiry / 1s);
   out.client.response_timeout = from.request_timeout;
   out.client.subscriptions = widest_filters(mqtt.subscriptions);
   out.client.clean_session = mqtt.clean_session;

@@ -65,13 +65,11 @@ void GroupBacklogs::pass_on(uint64_t uid, session::SharedPage page, port::Task t
         loop.post(std::move(next));
       });
   const auto ended = ended_.find(uid);
-  const bool by_default =
-      ended != ended_.end() && (ended->second.why.reason == DropReason::session_expired_by_default ||
-                                ended->second.why.reason == DropReason::session_evicted ||
-                                ended->second.why.reason == DropReason::session_disk_full);
+  const bool evicted = ended != ended_.end() && (ended->second.why.reason == DropReason::session_evicted ||
+                                                 ended->second.why.reason == DropReason::session_disk_full);
   for (const session::SharedMessage& m : page.messages) {
     done->hold();
-    router_.redistribute(m, {uid, m.sequence, done, by_default});
+    router_.redistribute(m, {uid, m.sequence, done, evicted});
   }
   done->release();
 }

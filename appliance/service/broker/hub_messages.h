@@ -40,8 +40,8 @@ struct ReturnedEntry {
   uint64_t uid = 0;           // of the session that had it
   uint64_t sequence = 0;      // 0: it is not stored
   PublishCompletionPtr page;  // is released once, when the entry has ended; null: no further page waits for that
-  /// That session has expired by a default. If the group has no other member, no one has chosen the drop.
-  bool expired_by_default = false;
+  /// That session was evicted. If the group has no other member, no one has chosen the drop.
+  bool evicted = false;
 };
 
 /// To the hub: gives a message to another member of the shared group.

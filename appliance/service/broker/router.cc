@@ -378,8 +378,8 @@ void Router::redistribute(const session::SharedMessage& m, ReturnedEntry entry) 
   if (context_.hub) return context_.hub->send(Redistribute{message, m.shared, std::move(entry)}, message->bytes());
   topics::SharedGroup* const group = routes_.find_group(*m.shared);
   outgoing_.reset(message);
-  const session::SessionDrop why = entry.expired_by_default ? session::SessionDrop(DropReason::group_expired_by_default)
-                                                            : session::SessionDrop(DropReason::group_without_member);
+  const session::SessionDrop why = entry.evicted ? session::SessionDrop(DropReason::group_evicted)
+                                                 : session::SessionDrop(DropReason::group_without_member);
   GroupDelivery delivery{.returned = std::move(entry)};
   Fanout fanout;
   fanout.quorum.sequence = ++sequence_;

@@ -9,9 +9,10 @@
 namespace ph::broker {
 namespace {
 
-constexpr uint32_t kFormerDefaultExpiry = 2 * 3600;  // seconds; of broker.session_expiry until 0.3.0
-constexpr Duration kPauseMin = 10s;                  // a shorter one is not worth a new record for each session
-constexpr Duration kUptimeIntervalMax = 1h;          // an idle node should not wear its flash memory out
+// The defaults that broker.session_expiry has had, in seconds.
+constexpr uint32_t kFormerDefaultExpiries[] = {2 * 3600, 30 * 86'400};
+constexpr Duration kPauseMin = 10s;          // a shorter one is not worth a new record for each session
+constexpr Duration kUptimeIntervalMax = 1h;  // an idle node should not wear its flash memory out
 
 /// Lets an offline session make room for new ones. That of a gateway never does, because the number of devices must not
 /// cost its commands. Certificates limit the number of gateways.
@@ -109,8 +110,7 @@ session::SessionDrop Sessions::cause_of_end(const session::Session& session) con
   if (session.expiry() == 0 || !expired(session)) return DropReason::session_ended;
   if (session::is_gateway_session(session.owner())) return DropReason::command_session_expired;
   if (session.version() == mqtt::Version::v5) return DropReason::session_expired;
-  if (context_.options.session_expiry) return DropReason::session_expired_by_setting;
-  return DropReason::session_expired_by_default;
+  return DropReason::session_expired_by_setting;
 }
 
 void Sessions::end(Client& client, bool removed) {
@@ -336,8 +336,7 @@ std::unique_ptr<session::Session> Sessions::session_of(uint64_t uid, session::Se
   // given it counts as theirs, unless that would shorten an expiry that an MQTT 5 client may have set.
   if (record.expiry_source == session::ExpirySource::unknown) {
     const uint32_t setting = context_.options.session_expiry_seconds();
-    const bool by_default =
-        record.expiry == kFormerDefaultExpiry || std::chrono::seconds(record.expiry) == limits::kV3SessionExpiry;
+    const bool by_default = std::ranges::count(kFormerDefaultExpiries, record.expiry) > 0;
     const bool follows = record.expiry == setting || (by_default && record.expiry < setting);
     record.expiry_source = follows && !session::is_gateway_session(record.owner) ? session::ExpirySource::setting
                                                                                  : session::ExpirySource::client;

@@ -21,10 +21,13 @@ struct PeerOptions {
   bool has_tables = true;
 };
 
+/// Leaves a spool only the limit of the disk. Sums with it do not overflow.
+inline constexpr uint64_t kSpoolUnlimited = uint64_t{1} << 60;
+
 struct Policy {
   bool waits_for_peers = true;  // PUBACK and PUBREC wait for the nodes of the subscribers
   settings::AbsentSession absent_session{};
-  uint64_t spool_bytes_max = uint64_t{1} << 30;  // for each peer
+  uint64_t spool_bytes_max = kSpoolUnlimited;  // for each peer
 };
 
 struct Options {

@@ -174,8 +174,8 @@ void Publisher::on(const broker::Redistribute& m) {
   const DroppedMessages one{m.message->topic, 1, m.message->qos > 0};
   if (auto member = forwarder_.choose(*m.group, *m.message))
     forwarder_.dispatch({m.message, std::move(*member)}, m.entry.page);
-  else if (m.entry.expired_by_default)
-    context_.book.turn_away(context_.counters, DropReason::peer_group_expired_by_default, one);
+  else if (m.entry.evicted)
+    context_.book.turn_away(context_.counters, DropReason::peer_group_evicted, one);
   else
     context_.book.turn_away(context_.counters, DropReason::peer_subscribers_gone, one);
   broker::end_returned(m.entry, *m.message, &context_.durable);
