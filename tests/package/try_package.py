@@ -162,11 +162,11 @@ def check(system, package):
     print("removed and installed again: configuration and data are unchanged")
 
     system.apt("purge", "posthouse")
-    left = [place for place in ("etc/posthouse", "var/lib/posthouse", "var/spool/posthouse", "usr/share/posthouse")
-            if (root / place).exists()]
+    left = [place for place in ("etc/posthouse", "usr/share/posthouse") if (root / place).exists()]
     left += (root / "etc/systemd/system").rglob("posthouse*")
     assert not left, left
-    print("purged: nothing is left")
+    assert (root / "var/spool/posthouse/clicks/1.log").exists() and list((root / "var/lib/posthouse").iterdir())
+    print("purged: only the data is left")
 
 
 def main():
