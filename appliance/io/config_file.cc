@@ -7,6 +7,7 @@
 #include "core/settings/document.h"
 #include "io/config_files.h"
 #include "io/config_places.h"
+#include "io/container_paths.h"
 #include "io/encryption.h"
 #include "io/text_file.h"
 #include "io/unsafe_files.h"
@@ -48,6 +49,7 @@ void check_encryption(settings::Outcome& outcome) {
 settings::Outcome parse_config(const std::string& text) {
   settings::Outcome out = settings::parse(text, host_name());
   check_encryption(out);
+  check_container_paths(out);
   return out;
 }
 
@@ -71,6 +73,7 @@ Result<settings::Outcome> checked_config(const std::string& path) {
   settings::Outcome outcome = settings::parse(text, host_name());
   check_files(outcome);
   check_places(outcome);
+  check_container_paths(outcome);
   const bool consumers = outcome.settings && outcome.settings->system && !outcome.settings->system->consumers.empty();
   if (outcome.system && !is_appliance())
     outcome.diagnostics.push_back(

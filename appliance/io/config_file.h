@@ -20,7 +20,7 @@ bool is_appliance();
 /// Adds an error of safety if the configuration asks for encrypted data, and this machine cannot provide that.
 void check_encryption(settings::Outcome& outcome);
 
-/// Returns settings::parse() for this machine, with check_encryption().
+/// Returns settings::parse() for this machine, with check_encryption() and check_container_paths().
 settings::Outcome parse_config(const std::string& text);
 /// The same with check_file_safety().
 settings::Outcome parse_config_with_files(const std::string& text);

@@ -165,6 +165,18 @@ def test_a_mounted_configuration_replaces_that_of_the_volume(make, tmp_path):
     assert box.launch().wait() == 1 and "has the data of a node, but no configuration" in box.log()
 
 
+@pytest.mark.parametrize("key, text", [
+    ("node.data_dir", '[node]\ndata_dir = "/tmp/data"\n'),
+    ("node.data_dir", '[node]\ndata_dir = "/srv/data"\n'),
+    ("receiver.dir", '[agent]\ndir = "/tmp/in"\n[receiver]\ndir = "/tmp/events"\n[[route]]\nname = "all"\nto = ["files"]\n')],
+    ids=["tmpfs", "root", "events"])
+def test_a_node_does_not_start_with_its_events_outside_of_a_volume(make, tmp_path, key, text):
+    box = make()
+    box.mounts["/etc/posthouse"] = tmp_path / "etc"
+    containers.project(tmp_path / "etc", {"posthouse.toml": text + '[[listener]]\nbind = "127.0.0.1:1885"\n'})
+    assert box.launch().wait() == 2 and re.search(f"`{key}`: .* is in no volume", box.log())
+
+
 def test_verbs_reach_the_node_while_its_mounted_configuration_is_invalid(make, tmp_path):
     box = make()
     box.mounts["/etc/posthouse"] = tmp_path / "etc"
