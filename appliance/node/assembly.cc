@@ -89,6 +89,7 @@ BrokerSide Assembly::broker_side(const BrokerPlane* broker) const {
   if (!broker || !broker->hub()) return out;
   out.cluster.peers = &broker->hub()->peers();
   out.cluster.has_left = [broker] { return broker->has_left(); };
+  out.cluster.has_replicas = [broker] { return broker->replication() && broker->replication()->wants_replicas(); };
   out.cluster.quorum_since = [this] { return storage_->tables().quorum_since(); };
   return out;
 }

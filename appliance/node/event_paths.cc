@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "core/settings/spool_copies.h"
 #include "node/audit_wiring.h"
 #include "node/mirrored_logs.h"
 #include "node/options.h"
@@ -112,7 +113,7 @@ void EventPaths::open_tap() {
     const RouteQueue& queue = queues_->routes()[i];
     to.push_back({route.name, route.category, queue.log.get(), [&queue] { return queue.full(); },
                   [this] { return storage_.data_reserve().room(); }, route.ack == settings::Ack::far,
-                  route.spool.copies > 1,
+                  settings::may_copy_spool(settings_, route),
                   [this, &queue, &route](ByteView topic) {
                     return queue.parked_full(route.category, topic, storage_.data_reserve());
                   }});

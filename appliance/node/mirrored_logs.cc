@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <span>
 
+#include "core/settings/spool_copies.h"
 #include "service/bridge/options.h"
 
 namespace ph::node {
@@ -29,29 +30,36 @@ std::vector<mirror::MirroredLog> parked_of(std::span<const std::unique_ptr<spool
 
 std::vector<mirror::MirroredLog> mirrored_logs(const settings::Settings& settings, const RouteQueues& queues) {
   std::vector<mirror::MirroredLog> out;
-  bool taps = false;
+  bool taps = false, taps_with_key = false;
   for (size_t i = 0; i < settings.routes.size(); ++i) {
     const settings::Route& route = settings.routes[i];
     const RouteQueue& queue = queues.routes()[i];
-    if (route.spool.copies < 2 || !queue.log) continue;
+    if (!settings::may_copy_spool(settings, route) || !queue.log) continue;
     taps = taps || !route.topics.empty();
+    taps_with_key = taps_with_key || (!route.topics.empty() && route.spool.copies);
+    const size_t first = out.size();
     out.push_back(
         {route.name, queue.log.get(), queue.retention.get(), true, [&queue] { return parked_of(queue.sources); }});
     for (const RetryQueue& retry : queues.retries())
       if (retry.route == route.name)
         out.push_back({route.name, retry.log.get(), retry.retention.get(), false,
                        [&retry] { return parked_of({&retry.source, 1}); }});
+    for (mirror::MirroredLog& log : std::span(out).subspan(first)) log.by_default = !route.spool.copies;
   }
   // A message of a foreign broker is acknowledged before it reaches a route.
   for (const settings::Upstream& upstream : settings.upstreams)
     for (const RetryQueue& queue : queues.received())
       if (taps && !upstream.mqtt.subscriptions.empty() && queue.route == relay::received_name(upstream.name))
-        out.push_back({queue.route, queue.log.get(), queue.retention.get()});
+        out.push_back({.route = queue.route,
+                       .log = queue.log.get(),
+                       .retention = queue.retention.get(),
+                       .by_default = !taps_with_key});
   return out;
 }
 
-/// Returns true if the servers of an upstream may store an event twice when two nodes send it.
+/// Returns true if a target may store an event twice when two nodes deliver it.
 bool keeps_duplicates(const settings::Settings& settings, const std::string& target) {
+  if (target == "files") return true;  // each node has its own
   const auto upstream = std::ranges::find(settings.upstreams, target, &settings::Upstream::name);
   return upstream != settings.upstreams.end() &&
          (upstream->protocol != settings::Protocol::link || upstream->addresses.size() > 1);

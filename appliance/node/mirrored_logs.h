@@ -1,4 +1,4 @@
-// The logs of a node that `spool.copies = 2` mirrors, and those that get the events of failed nodes.
+// The logs of a node that have a copy on another core, and those that get the events of failed nodes.
 #pragma once
 
 #include "node/route_queues.h"

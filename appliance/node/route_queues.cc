@@ -5,6 +5,7 @@
 #include "base/hash.h"
 #include "base/limits.h"
 #include "core/settings/inputs.h"
+#include "core/settings/spool_copies.h"
 #include "node/audit_wiring.h"
 #include "service/admin/dead_letter_service.h"
 #include "service/bridge/options.h"
@@ -215,7 +216,7 @@ Result<> RouteQueues::open_route(const settings::Route& route) {
   if (!has_log) return {};
   spool::SegmentLogOptions options{.reserve = &storage_.data_reserve()};
   // A copy must not be ahead of its log. Nor must a strict link, because a power cut would renew its stream.
-  options.readable_unsynced = route.spool.copies <= 1 && !has_strict_target(settings_, route);
+  options.readable_unsynced = !settings::may_copy_spool(settings_, route) && !has_strict_target(settings_, route);
   if (route.spool.size_max) {
     queue.bytes_max = route.spool.size_max->value;
     options.segment_bytes = segment_bytes_for(queue.bytes_max);

@@ -1,4 +1,4 @@
-"""Routes with `spool.copies = 2`: acknowledged events survive the disk of their core. All limits have their defaults."""
+"""Spools with two copies: acknowledged events survive the disk of their core. All limits have their defaults."""
 import shutil
 import tomllib
 
@@ -24,7 +24,8 @@ def site(net, make_cluster):
     def make(names=NAMES, *, etcd=True, way=None, route=None, upstreams=(), **tables):
         port = net.ports.take()
         upstream = {**OF_CLUSTER["upstream"][0], "addresses": [way(port) if way else f"127.0.0.1:{port}"], "tls": True}
-        routes = [{**OF_CLUSTER["route"][0], **(route or {})}]
+        by_default = etcd and len(names) >= 3
+        routes = [{**OF_CLUSTER["route"][0], **({} if by_default else {"spool": {"copies": 2}}), **(route or {})}]
         cluster = make_cluster(names, etcd=etcd, upstream=[upstream, *upstreams], route=routes, **tables)
         far = net.node("fra-1", receiver={"link": f"127.0.0.1:{port}", "tls": True, **OF_RECEIVER["receiver"]},
                        routes=[{"name": "all", "to": ["files"]}], tls=cluster.certificate("fra-1", "--ip", "127.0.0.1"))

@@ -1,12 +1,14 @@
 """The real program of the previous release and this one in one cluster (appliance/service/cluster/docs/versions.md)."""
 import itertools
 import os
+import shutil
 
 from harness import levels, previous, recorded_cluster, tables
 from harness.cluster import LOSSLESS, PATIENT
 from harness.cluster_sessions import QUEUED, leave_queue
 from harness.devices import connect
 from harness.net import Net
+from harness.recorded_site import publish, stored_numbers
 from harness.waiting import wait_until
 import pytest
 
@@ -89,6 +91,19 @@ def test_a_node_of_the_other_version_delivers_the_copy_of_a_spool(net, program, 
         cluster.nodes[old_node].program = old
         recorded_cluster.fill_copy(cluster.start())
         recorded_cluster.check_copy(cluster, far, disk_lost=True)
+
+
+def test_cores_of_the_previous_release_hold_the_default_copy_of_a_spool(net, program, old):
+    far = net.receiver()
+    with recorded_cluster.cluster_of(net, old, "abc", etcd=True, **recorded_cluster.event_tables(far.link)) as cluster:
+        a = cluster.start().nodes[0]
+        a.stop()
+        a.program = program
+        cluster.start().wait_replicas()
+        publish(a, "queued", range(5))
+        a.kill(mid_flight=True)
+        shutil.rmtree(a.data)
+        assert stored_numbers(far.start(), "events", 5) == list(range(5))
 
 
 def test_large_messages_pass_between_the_versions(net, program, old):

@@ -10,6 +10,7 @@
 #include "service/broker/link_messages.h"
 #include "service/cluster/hub.h"
 #include "service/cluster/records.h"
+#include "service/mirror/takeover.h"
 #include "service/replica/replica_stream.h"
 #include "sim/node.h"
 #include "store/table/table_store.h"
@@ -552,9 +553,12 @@ void ClusterSim::check_sessions(size_t expected) {
 void ClusterSim::check_taps() {
   if (!shape_.events) return;
   uint64_t tapped = 0, sent = 0, acknowledged = 0;
-  for (const auto& node : nodes_)
+  for (const auto& node : nodes_) {
     for (const Node::Row& row : node->rows())
       if (row.route == "tapped") tapped += row.counters.in;
+    // A route also counts the events that it has taken from its copy of another node's spool.
+    tapped -= mirror::events_taken(node->store(), "tapped", "files").value();
+  }
   for (const ClientHistory* client : history_.clients)
     for (const Publication& message : client->published) {
       if (message.topic != "m/tapped") continue;

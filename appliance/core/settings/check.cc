@@ -492,10 +492,10 @@ class Check {  // Large class: one function per table
                      "` contradict each other",
                  "dropped events never arrive, so their source files would wait forever");
     const bool files_only = r.topics.empty() && r.to.size() == 1 && r.to.front().kind == Target::Kind::files;
-    if (r.spool.copies > 1 && files_only)
+    if (r.spool.copies == 2U && files_only)
       out_.error(at.inner("spool").place("copies"), "`spool.copies` needs a spool, and this route has none",
                  "its events go straight into the files of this node");
-    else if (r.spool.copies > 1 && !s_.cluster.enabled())
+    else if (r.spool.copies == 2U && !s_.cluster.enabled())
       out_.warning(at.inner("spool").place("copies"), "`spool.copies` needs a cluster",
                    "events have one copy, and the alarm spool_copy_missing is raised");
     if (drops && !r.spool.size_max)

@@ -115,7 +115,7 @@ const Table<Cluster>& cluster_table() {
               .like("1"),
           flag("replicas_required", &Cluster::replicas_required,
                "While replicas are missing, withhold the acknowledgements for durable sessions, and for events of "
-               "routes with spool.copies = 2. For sessions, always true on a replicant."),
+               "routes with two copies. For sessions, always true on a replicant."),
           duration("replicant_expiry", &Cluster::replicant_expiry, 1s, 365 * kDay,
                    "Time after its failover at which an absent replicant leaves the membership table."),
           duration("peer_timeout", &Cluster::peer_timeout, kPeerTimeoutDefault, 5min,

@@ -455,7 +455,9 @@ const Table<Spool>& spool_table() {
           integer(
               "copies", &Spool::copies, 1, 2,
               "Number of nodes that store an event from the network before it is acknowledged. With 2, another core "
-              "of the cluster has a copy, and delivers it if this node fails. Source files are not copied."),
+              "of the cluster has a copy, and delivers it if this node fails. Source files are not copied. "
+              "Default: 2 in a cluster whose sessions have replicas, otherwise 1.")
+              .like("2"),
       });
   return table;
 }

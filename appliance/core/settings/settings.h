@@ -69,7 +69,7 @@ struct Spool {
   std::optional<Bytes> size_max;
   std::optional<Duration> expire_after;
   OnFull on_full = OnFull::block;
-  uint32_t copies = 1;
+  std::optional<uint32_t> copies;  // nullopt: 2 while the node's sessions have replicas
   bool operator==(const Spool&) const = default;
 };
 struct Target {

@@ -183,7 +183,7 @@ constexpr AlarmKind kAlarmKinds[] = {
     {"disk_restored", Severity::error,
      "The node has started from an older copy of its disk. Sessions continue from their replica.",
      "Make sure that the node with the replica runs. Events that this node had queued after the copy are lost unless "
-     "route.spool.copies is 2. Then run `posthouse alarms resolve disk_restored`."},
+     "their spool had two copies. Then run `posthouse alarms resolve disk_restored`."},
     {"etcd_failed", Severity::error,
      "The etcd member of this core does not run, or its version does not suit the cluster.",
      "Install the package etcd-server in the version that the alarm names. The node restarts etcd by itself. On an "
@@ -447,7 +447,7 @@ constexpr AlarmKind kAlarmKinds[] = {
      "Check the disk. If the failed node returns with its disk, it sends these events. Then run `posthouse alarms "
      "resolve spool_copy_damaged`."},
     {"spool_copy_missing", Severity::error,
-     "No other core has a copy of a spool with route.spool.copies = 2. Its events are only on this disk.",
+     "No other core has a copy of a spool that should have two. Its events are only on this disk.",
      "Start the other cores, and check their free space."},
     {"spool_copy_stranded", Severity::error, "This node has the events of a failed node, but cannot deliver them.",
      "Give this node the route and the target that the alarm names."},

@@ -150,7 +150,7 @@ void ClusterAlarms::add(const ClusterView& view, Instant now, WallTime wall, std
            "cluster",
            "this node has started with an older state of its disk. Sessions continue from the newer copy, and wait "
            "while its node is down; "
-           "events that it had spooled after that state are lost, unless their route has spool.copies = 2",
+           "events that it had spooled after that state are lost, unless their spool had two copies",
            {},
            {},
            number.value});

@@ -15,6 +15,7 @@
 #include "core/intake/block_gate.h"
 #include "core/settings/filters.h"
 #include "core/settings/inputs.h"
+#include "core/settings/spool_copies.h"
 #include "service/admin/json_text.h"
 #include "service/admin/sample_events.h"
 #include "service/admin/text_table.h"
@@ -232,12 +233,13 @@ void explain_topic(const settings::Settings& s, Explanation& out) {
     out.refused = "no route's topics match it: it stays in the broker; a message from a link is routed by its category";
 }
 
-std::vector<std::string> policies(const settings::Route& r, SampleKind kind) {
+std::vector<std::string> policies(const settings::Settings& s, const settings::Route& r, SampleKind kind) {
   std::vector<std::string> out;
   out.emplace_back(r.ack == settings::Ack::far ? "ack: when every target's far end has it"
                                                : "ack: when the next node, for MQTT this one, has it on disk");
-  if (r.spool.copies > 1 && kind != SampleKind::file)
-    out.emplace_back("copies: 2, so this node acknowledges when another core has it on disk, too");
+  if (settings::may_copy_spool(s, r) && kind != SampleKind::file)
+    out.push_back(fmt::format("copies: 2{}, so this node acknowledges when another core has it on disk, too",
+                              r.spool.copies ? "" : " while sessions have replicas"));
   using settings::OnFull;
   if (r.spool.size_max) {
     std::string text = fmt::format("size_max: {} bytes a target; on_full: ", r.spool.size_max->value);
@@ -300,7 +302,7 @@ std::string to_text(const Explanation& e) {
     out += "    to:";
     for (const std::string& t : targets(*why.route)) out += " " + printable(t);
     out += "\n    stream: " + printable(e.stream[i]) + "\n";
-    for (const std::string& p : policies(*why.route, e.kind)) out += "    " + p + "\n";
+    for (const std::string& p : policies(*e.settings, *why.route, e.kind)) out += "    " + p + "\n";
     out += filter_lines(*why.route, e);
   }
   return out;
@@ -319,7 +321,7 @@ std::string to_json(const Explanation& e) {
                      {"to", json::value_from(targets(r))},
                      {"stream", e.stream[i]},
                      {"ack", r.ack == settings::Ack::far ? "far" : "local"},
-                     {"copies", r.spool.copies},
+                     {"copies", settings::may_copy_spool(*e.settings, r) ? 2 : 1},
                      {"size_max_bytes", r.spool.size_max ? json::value(r.spool.size_max->value) : json::value(nullptr)},
                      {"on_full", full == settings::OnFull::block         ? "block"
                                  : full == settings::OnFull::drop_oldest ? "drop_oldest"

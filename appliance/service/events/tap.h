@@ -34,7 +34,7 @@ struct TapRoute {
   std::function<bool()> full;
   std::function<bool()> room = [] { return true; };  // space on the disk of the log: DiskReserve::room()
   bool far = false;
-  bool copied = false;                                                               // spool.copies = 2
+  bool copied = false;                                                               // may have a second copy
   std::function<bool(ByteView topic)> parked_full = [](ByteView) { return false; };  // see IntakeRoute
 };
 

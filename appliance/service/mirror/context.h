@@ -19,12 +19,13 @@ struct Cluster {
   std::function<bool()> copy_required = [] { return false; };  // cluster.replicas_required
   std::function<bool()> has_left = [] { return false; };       // by the operator's command
   std::function<std::optional<Instant>()> quorum_since = [] { return std::nullopt; };
+  std::function<bool()> has_replicas = [] { return false; };  // its sessions should have some
 };
 
 /// The log that gets the events of a failed node for one target.
 struct Inbox {
   spool::SegmentLog* log = nullptr;
-  port::EventSource* counts_duplicates = nullptr;  // null: the target drops duplicates, or is on this node
+  port::EventSource* counts_duplicates = nullptr;  // null: the target drops duplicates, or is the broker
 };
 
 struct Context {

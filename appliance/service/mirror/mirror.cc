@@ -40,7 +40,7 @@ Mirror::Mirror(Context& context, MirroredLog from, Runs runs)
       goal_since_(context.loop.now()) {}
 
 bool Mirror::covers(uint64_t end) const {
-  return end <= copied_ || ((lags_ || !has_candidate()) && !context_.cluster.copy_required());
+  return end <= copied_ || !wanted() || ((lags_ || !has_candidate()) && !context_.cluster.copy_required());
 }
 
 bool Mirror::has_candidate() const {
@@ -48,6 +48,7 @@ bool Mirror::has_candidate() const {
 }
 
 std::string Mirror::trouble() const {
+  if (!wanted()) return {};
   if (!has_candidate()) return from_.acknowledges || copied_ < durable_end() ? "no other core is up" : "";
   return lags_ ? holder_ + (fault_.empty() ? " is catching up" : ": " + fault_) : "";
 }
@@ -67,7 +68,7 @@ const char* Mirror::verdict(const Tip& tip) const {
 }
 
 void Mirror::step() {
-  if (!has_candidate()) {
+  if (!wanted() || !has_candidate()) {
     if (!holder_.empty()) close("no answer");
     holder_.clear();
     copied_ = settled_by_all(targets()).contiguous_from(0);

@@ -19,6 +19,7 @@ struct MirroredLog {
   /// Returns the logs to which events of this one have moved, because their destination takes none.
   std::function<std::vector<MirroredLog>()> parked = [] { return std::vector<MirroredLog>(); };
   std::shared_ptr<const void> owner{};  // of such a log and its retention, which may end before their mirror
+  bool by_default = false;              // no key asks for the copy, so it exists only while Cluster::has_replicas()
 };
 
 class Mirror final : public commit::CopyBarrier::Log {
@@ -46,6 +47,7 @@ class Mirror final : public commit::CopyBarrier::Log {
  private:
   enum class State : uint8_t { closed, opening, open };
 
+  bool wanted() const { return !from_.by_default || context_.cluster.has_replicas(); }
   bool has_candidate() const;
   void choose_holder();
   void watch_progress();

@@ -76,6 +76,7 @@ void SpoolCopies::follow_parked() {
     std::vector<MirroredLog> logs = mirrors_[i]->from().parked();
     std::vector<const Mirror*> parked;
     for (MirroredLog& log : logs) {
+      log.by_default = mirrors_[i]->from().by_default;
       if (const Mirror* const known = find(log.log->name())) {
         parked.push_back(known);
       } else if (auto opened = Mirror::open(context_, std::move(log))) {

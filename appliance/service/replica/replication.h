@@ -26,6 +26,7 @@ class Replication {
 
   void set_policy(Policy policy) { context_.policy = policy; }
   Status status() const;
+  bool wants_replicas() const { return context_.peers && context_.replicas_wanted() > 0; }
   /// Returns whether no failover of this member is still to come.
   bool failed_over(const std::string& node) const;
   /// Returns the data that no other member could continue with. Errors: of the store.
