@@ -19,7 +19,7 @@ COMMON = {
     "Serve MQTT clients": {
         "listener.bind": "The address for MQTT clients. Except on loopback, they need [a login](../access.md).",
         "listener.tls": "Use TLS on that address.",
-        "broker.session_expiry": "How long an offline MQTT 3 client keeps its session and its waiting messages. By default, it does not expire."},
+        "broker.session_expiry": "How long an offline MQTT 3 client keeps its session and messages. Default: no limit."},
     "Collect logs": {
         "agent.dir": "Where your programs [append lines to files](../files.md). The node deletes the files after delivery.",
         "agent.directory.dir": "A directory of existing logs [to tail](../agent.md). The node only reads them.",
