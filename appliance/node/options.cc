@@ -71,8 +71,6 @@ Result<agent::AgentOptions> agent_options(const settings::Settings& settings, co
       target.name = t.name();
       target.wants_far = r.ack == settings::Ack::far;
       target.link = is_link(settings, target.name);
-      for (const auto& u : settings.upstreams)
-        if (u.name == target.name) target.live_share = u.live_ratio;
     }
   }
   return options;

@@ -7,6 +7,7 @@
 #include "base/log.h"
 #include "service/agent/agent_source.h"
 #include "service/agent/conversions.h"
+#include "service/agent/copied_files.h"
 #include "service/agent/disposal.h"
 #include "service/agent/generation_table.h"
 #include "service/agent/ledger.h"
@@ -35,6 +36,7 @@ class AgentImpl : public Agent {
                .store = store,
                .dead_letters = dead_letters,
                .node = node},
+        files_(files),
         table_(parts_),
         ledger_(parts_, files),
         reader_(parts_),
@@ -90,6 +92,7 @@ class AgentImpl : public Agent {
   Result<> damaged(const Error& error, ByteView key);
 
   Parts parts_;
+  port::Files& files_;
   GenerationTable table_;
   Ledger ledger_;
   SourceReader reader_;
@@ -164,12 +167,14 @@ Result<> AgentImpl::load_generations() {
   }));
   PH_TRY(outcome);
   PH_ASSIGN(auto copies, copy_files_.load());
+  for (GenerationRecord& record : records) follow_device(record);
+  const std::vector<StreamId> copied = follow_copied_files(parts_, files_, records);
   for (GenerationRecord& record : records) {
-    follow_device(record);
     auto of_record = std::move(cursors[record.id]);
     auto copy = copies.extract(record.id);
     table_.load(std::move(record), std::move(of_record), copy ? std::move(copy.mapped()) : TailCopy{});
   }
+  for (const StreamId id : copied) ledger_.touch(*table_.find(id));
   // A crash came before the record of their generation was written, or after it was removed.
   for (auto& [generation, copy] : copies) copy_files_.release(generation, copy, UINT64_MAX);
   if (!parts_.last_run.targets_known) {  // the store is new, or of a version that wrote a cursor only when it moved

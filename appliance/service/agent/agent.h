@@ -52,10 +52,7 @@ using settings::Oversize;
 
 struct TargetOptions {
   std::string name;
-  bool wants_far = false;  // deleted only when durable at the end of its way
-  /// For a category with a backlog: number of batches from its newest file for each batch of older files; 0: strictly
-  /// in order.
-  uint32_t live_share = 3;
+  bool wants_far = false;       // deleted only when durable at the end of its way
   tally::Book* book = nullptr;  // of the path audit; unless the target is a link, only for discarded events
   bool link = true;             // its receivers can be asked whether they still have events
 };

@@ -8,6 +8,7 @@
 #include "service/agent/conversions.h"
 #include "service/agent/file_marks.h"
 #include "service/agent/ledger.h"
+#include "service/agent/past_files.h"
 #include "service/agent/reserved_positions.h"
 #include "service/agent/retirement.h"
 #include "service/agent/scan.h"
@@ -53,6 +54,15 @@ bool pass_hole(Parts& parts, const CursorStreams& streams, OrderingGroups& group
   return true;
 }
 
+/// Returns true if younger files wait for a rotated one that is read again after `delay`, as for the timeout of a
+/// multiline event. They do so only once, because a program may go on writing to it.
+bool awaits_last_event(Cursor& c, Instant now, Duration delay) {
+  const Generation& g = *c.generation;
+  if (!g.in_hidden() && g.name == log_of(g).original) return false;
+  if (!c.events.awaited_until) c.events.awaited_until = now + delay;
+  return now < *c.events.awaited_until;
+}
+
 }  // namespace
 
 AgentSource::AgentSource(Parts& parts, std::string route, TargetOptions target, CounterRecord counters)
@@ -63,7 +73,6 @@ AgentSource::AgentSource(Parts& parts, std::string route, TargetOptions target, 
       streams_(target_.wants_far),
       waiting_(parts, *this, streams_),
       counts_(parts, target_, streams_, waiting_),
-      groups_(target_.live_share, parts.loop),
       letters_(parts,
                [this] {
                  parts_.ledger->touch(*this);  // counters that were held back are part of the next write
@@ -112,10 +121,12 @@ port::Pulled AgentSource::next(size_t bytes_max) {
   parts_.copier->pulled(*this);
   const bool may_read = parts_.running && letters_.pending() < kLettersMax && converted_in_turn_ < kConvertedPerTurn;
   while (OrderingGroups::Group* group = may_read ? groups_.next_turn() : nullptr) {
-    parts_.backlogs->pulled(*group->name, target_.live_share > 0);
+    parts_.backlogs->pulled(*group->name);
     bool waits = false;
     while (!waits && !group->with_data.empty()) {
-      Cursor& c = groups_.choose(*group);
+      Cursor& c = group->oldest();
+      waits = c.generation->seen.awaits_copy;
+      if (waits) break;
       waiting_.changed(c);
       c.reservation.demand = may_send(c, parts_.reader->step_max(c)) ? Demand::reads : Demand::waits;
       if (c.reservation.demand == Demand::waits) {
@@ -124,13 +135,12 @@ port::Pulled AgentSource::next(size_t bytes_max) {
         break;
       }
       Generation& g = *c.generation;
-      group->at = g.order;
       auto outcome = reads_copy(c) ? copy_reader_.read(c, bytes_max)
                      : c.end       ? parts_.reader->pass_over(c)
                                    : parts_.reader->read(c, bytes_max);
       if (outcome.read) {
         port::Batch batch = hand_out(c, std::move(*outcome.read));
-        if (!has_data(c)) groups_.pass(*group, c);
+        if (!has_data(c)) groups_.remove(c);
         groups_.end_turn(*group);
         return batch;
       }
@@ -140,7 +150,9 @@ port::Pulled AgentSource::next(size_t bytes_max) {
       }
       c.stalled = g.size;
       if (outcome.again && !std::exchange(c.again, true)) again_.add(c.stream, *outcome.again);
-      groups_.pass(*group, c);
+      waits = outcome.again && group->with_data.size() > 1 && awaits_last_event(c, parts_.loop.now(), *outcome.again);
+      if (waits) break;
+      groups_.remove(c);
       if (outcome.no_data == SourceReader::NoData::replaced)
         parts_.scanner->replaced(g, outcome.stat);
       else if (outcome.no_data == SourceReader::NoData::unavailable)

@@ -84,7 +84,7 @@ class AgentSource : public port::EventSource {
   /// Whether the target's sink writes cursors itself, together with its data.
   bool commits_itself = false;
   size_t letters_pending() const { return letters_.pending(); }
-  const OrderingGroups& groups() const { return groups_; }
+  OrderingGroups& groups() { return groups_; }
 
  private:
   friend class Ledger;  // stores counts_ with the cursors, and tells waiting_ of their changes

@@ -42,7 +42,7 @@ TEST(Agent, two_targets_have_their_own_cursors_and_never_wait_for_each_other) {
   EXPECT_TRUE(b.left().empty());
 }
 
-TEST(Agent, fresh_lines_go_beside_an_old_backlog_of_their_category) {
+TEST(Agent, fresh_lines_wait_behind_an_old_backlog_of_their_category) {
   AgentBench b;
   b.append("clicks/1.log", numbered("OLD", 1, 200'000));  // some megabytes
   b.start();
@@ -63,7 +63,7 @@ TEST(Agent, fresh_lines_go_beside_an_old_backlog_of_their_category) {
     ASSERT_TRUE(puller.pull(64 * 1024));
     fresh += is_fresh();
   }
-  EXPECT_EQ(fresh, 9) << "three to one";
+  EXPECT_EQ(fresh, 0);
 }
 
 TEST(Agent, both_targets_see_the_same_event_identity) {

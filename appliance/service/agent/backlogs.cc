@@ -13,13 +13,12 @@ constexpr size_t kYoungMax = 64;
 constexpr size_t kUnsyncedMax = 1024;  // further files are left to the kernel, and counted
 constexpr size_t kNextMin = 4096;      // names of one listing, while a backlog is delivered
 constexpr size_t kListingsMax = 16;    // more names if the backlog would need more listings
-constexpr size_t kLiveWindows = 8;     // with more unread files, the youngest one waits like the others
 constexpr uint64_t kOrdersOfBacklog = uint64_t{1} << 32U;
 
 /// Returns the unread files of the fastest target, which must never wait for a slower one.
 size_t unread_files(const std::vector<AgentSource*>& sources, const std::string& directory) {
   size_t least = SIZE_MAX;
-  for (const AgentSource* source : sources) least = std::min(least, source->groups().unread(group_of(directory, {})));
+  for (AgentSource* source : sources) least = std::min(least, source->groups().unread(group_of(directory, {})));
   return least;
 }
 
@@ -69,7 +68,7 @@ void Backlogs::take(std::vector<FreshFile>& fresh, size_t from, Inodes& inodes, 
 }
 
 void Backlogs::add(Backlog& backlog, const FreshFile& file, bool listed) {
-  const Key key{file.stat.birth_ns, file.name};
+  const Key key{begun_ns(file.stat), file.name};
   const auto same = [&file](const auto& each) { return each.second.inode == file.stat.inode; };
   const auto known = listed ? backlog.young.end() : std::ranges::find_if(backlog.young, same);
   if (known != backlog.young.end()) {  // it has grown, or has another name
@@ -101,7 +100,6 @@ void Backlogs::begin_listing(const std::string& directory) {
        .expected = b.sum,
        .next_max = b.next_max,
        .youngest = b.youngest,
-       .live = b.live,
        .advanced = false};
 }
 
@@ -136,12 +134,9 @@ void Backlogs::omit_none() {
   for (auto& [directory, backlog] : by_directory_) backlog.omitted = backlog.sum.files;
 }
 
-void Backlogs::pulled(const std::string& group, bool live) {
+void Backlogs::pulled(const std::string& group) {
   if (by_directory_.empty() || !group.ends_with('/')) return;
-  const auto found = by_directory_.find(group.substr(0, group.size() - 1));
-  if (found == by_directory_.end()) return;
-  found->second.live = found->second.live || live;
-  if (std::exchange(refill_posted_, true)) return;
+  if (!has(group.substr(0, group.size() - 1)) || std::exchange(refill_posted_, true)) return;
   parts_.post([this] {
     refill_posted_ = false;
     if (parts_.running) refill();
@@ -166,9 +161,6 @@ void Backlogs::refill(const std::string& directory, Backlog& backlog) {
     if (backlog.next.empty()) break;
     admit(directory, backlog, *backlog.next.begin(), backlog.next_order++);
   }
-  if (std::exchange(backlog.live, false) && backlog.young.contains(backlog.youngest) &&
-      unread_files(*backlog.sources, directory) < kLiveWindows * kWindow)
-    admit(directory, backlog, backlog.youngest, 0);
 }
 
 void Backlogs::admit(const std::string& directory, Backlog& backlog, Key key, uint64_t order) {
@@ -181,7 +173,7 @@ void Backlogs::admit(const std::string& directory, Backlog& backlog, Key key, ui
   }
   backlog.sum.files -= std::min<uint64_t>(backlog.sum.files, 1);
   backlog.sum.bytes -= std::min(backlog.sum.bytes, stat->size);
-  if (order != 0) backlog.sum.oldest_ns = stat->modified_ns;  // the others are younger
+  backlog.sum.oldest_ns = stat->modified_ns;  // the others are younger
   const size_t before = parts_.table->size();
   if (!parts_.table->by_inode(stat->device, stat->inode)) scan_.create(directory, key.second, *stat, order);
   backlog.advanced = backlog.advanced || parts_.table->size() > before;

@@ -32,7 +32,7 @@ class Backlogs {
   static constexpr size_t kWindow = 256;
 
   using Inodes = std::set<std::pair<uint64_t, uint64_t>>;
-  using Key = std::pair<int64_t, std::string>;  // time of birth and name: the order of delivery
+  using Key = std::pair<int64_t, std::string>;  // begun_ns() and name: the order of delivery
   /// Functions of the scanner.
   struct Scan {
     std::function<void(const std::string& directory)> list;
@@ -58,8 +58,8 @@ class Backlogs {
   bool omits_listing(const std::string& directory);
   /// The next scan omits no listing.
   void omit_none();
-  /// A target has read from this directory's category. `live`: it prefers the youngest file.
-  void pulled(const std::string& group, bool live);
+  /// A target has read from this directory's category.
+  void pulled(const std::string& group);
   /// Hands files to the scanner until the targets have enough.
   void refill();
 
@@ -85,9 +85,8 @@ class Backlogs {
     std::map<Key, port::FileStat> young = {};  // the youngest files, which may still grow
     Key youngest = {};                         // of all that were counted
     bool inexact = false;                      // until the next listing
-    bool live = false;
-    bool advanced = true;  // a file got a generation since the last listing
-    uint64_t omitted = 0;  // listings
+    bool advanced = true;                      // a file got a generation since the last listing
+    uint64_t omitted = 0;                      // listings
   };
 
   const std::vector<AgentSource*>* sources_if_deferrable(const FreshFile& file) const;

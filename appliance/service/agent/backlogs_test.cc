@@ -28,7 +28,6 @@ class BacklogsTest : public testing::Test {
 };
 
 TEST_F(BacklogsTest, waiting_files_are_counted_but_not_tracked_and_arrive_in_their_order) {
-  b.options.routes[0].targets[0].live_share = 0;
   b.start();
   for (int n = 0; n < kFiles; n += 50) {
     write(n, 50);
@@ -47,17 +46,17 @@ TEST_F(BacklogsTest, waiting_files_are_counted_but_not_tracked_and_arrive_in_the
   EXPECT_EQ(b.agent->stats().dropped_bytes, 0U);
 }
 
-TEST_F(BacklogsTest, the_youngest_file_overtakes_the_backlog) {
+TEST_F(BacklogsTest, the_youngest_file_waits_behind_a_long_backlog) {
   write(0, kFiles);
   b.start();
   for (int turn = 0; turn < 8; ++turn) {
     if (b.puller().pull()) b.puller().ack();
     b.loop.advance(2s);
   }
-  EXPECT_EQ(std::ranges::count(b.far().lines, expected(kFiles).back()), 1);
+  EXPECT_EQ(std::ranges::count(b.far().lines, expected(kFiles).back()), 0);
   b.restart();
   b.pass(3s);
-  EXPECT_EQ(sorted(), expected(kFiles));
+  EXPECT_EQ(b.far().lines, expected(kFiles));
 }
 
 TEST_F(BacklogsTest, a_dead_target_does_not_hold_back_another_one) {

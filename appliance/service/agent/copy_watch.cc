@@ -4,6 +4,7 @@
 #include <memory>
 
 #include "port/read_range.h"
+#include "service/agent/archive_index.h"
 #include "service/agent/source_reader.h"
 
 namespace ph::agent {
@@ -11,9 +12,11 @@ namespace {
 
 constexpr Duration kStable = std::chrono::seconds(2);  // unchanged for so long: the copying is over
 constexpr Duration kRemember = std::chrono::seconds(30);
-constexpr Duration kGivenUp = std::chrono::seconds(10);  // by then its original should be known
-constexpr size_t kGroupMax = 1000;                       // files of a group; more: copies are not recognised
-constexpr size_t kWaitingMax = 1000;                     // more: not recognised, delivered like any file
+constexpr Duration kGivenUp = std::chrono::seconds(10);           // by then its original should be known
+constexpr Duration kTruncationAwaited = std::chrono::minutes(1);  // by a growing file that may be a log of its own
+constexpr size_t kLogsMax = 256;                                  // of one name; further ones are not compared
+constexpr size_t kGroupMax = 1000;                                // files of a group; more: copies are not recognised
+constexpr size_t kWaitingMax = 1000;                              // more: not recognised, delivered like any file
 
 /// A later look decides after such an error. After others (no such file, no permission) the comparison is over.
 bool is_read_error(const Error& error) {
@@ -27,23 +30,50 @@ bool has_whole_line(port::File& file, uint64_t size) {
 
 }  // namespace
 
+std::vector<LogName> CopyWatch::logs_of(const std::string& directory, const std::string& name,
+                                        const SourceName& source) const {
+  std::vector<LogName> logs{{directory, source.original}};
+  const auto exists = [&](const std::string& original) {
+    return parts_.tree.stat(directory, original).value_or(std::nullopt).has_value();
+  };
+  for (const std::string& original :
+       source.rotation > 0 ? std::vector{source.original} : ArchiveIndex::originals_of(name)) {
+    if (original == name) continue;
+    if (exists(original)) {
+      if (original != source.original) logs.push_back({directory, original});
+      break;
+    }
+    for (const Generation* const g : parts_.table->logs_named(original, kLogsMax))
+      if (LogName log = log_of(*g); log != logs.front() && parts_.tails(*g)) logs.push_back(std::move(log));
+  }
+  return logs;
+}
+
+std::set<std::string> CopyWatch::directories_awaiting(const LogName& log) const {
+  std::set<std::string> out;
+  for (const auto& [file, waiting] : waiting_)
+    if (waiting.log == log) out.insert(file.first);
+  return out;
+}
+
 /// Lies in its place, under the original's name or a younger rotation's, or is a copy itself.
-bool CopyWatch::may_be_original(const Generation& g, const std::string& directory, const SourceName& source) {
-  if (g.cursors.empty() || !g.readable() || !g.seen.verified || g.directory != directory) return false;
-  if (g.name != source.original) {
+bool CopyWatch::may_be_original(const Generation& g, const LogName& log, const SourceName& source) {
+  if (g.cursors.empty() || !g.readable() || !g.seen.verified || g.directory != log.directory) return false;
+  if (g.name != log.original) {
     const RotatedName other = rotated(g.name);
-    if (other.original != source.original || (other.number >= source.rotation && !g.copy)) return false;
+    if (other.original != log.original || (other.number >= source.rotation && !g.copy)) return false;
   }
   auto there = parts_.tree.stat(g.directory, g.name);
   return there && *there && identity_of(**there) == g.identity;
 }
 
-CopyWatch::Live CopyWatch::live_original(const std::string& directory, const std::string& group,
-                                         const SourceName& source, port::File& copy, const port::FileStat& stat) {
+CopyWatch::Live CopyWatch::live_original(const std::vector<LogName>& logs, const SourceName& source, port::File& copy,
+                                         const port::FileStat& stat) {
   std::vector<Generation*> candidates;
-  parts_.table->each_in_group(group, [&](Generation& g) {
-    if (identity_of(stat) != g.identity && may_be_original(g, directory, source)) candidates.push_back(&g);
-  });
+  for (const LogName& log : logs)
+    parts_.table->each_in_group(group_of(log.directory, log.original), [&](Generation& g) {
+      if (identity_of(stat) != g.identity && may_be_original(g, log, source)) candidates.push_back(&g);
+    });
   Live live;
   for (Generation* g : candidates) {
     auto copied = continues(copy, stat.size, *g);
@@ -56,15 +86,16 @@ CopyWatch::Live CopyWatch::live_original(const std::string& directory, const std
 
 /// Returns the truncated generation whose bytes the copy has. If there are several, their order is unknown after a
 /// restart: returns the one with the longest known match.
-Result<Generation*> CopyWatch::truncated_original(const std::string& group, port::File& copy, uint64_t size) {
+Result<Generation*> CopyWatch::truncated_original(const std::vector<LogName>& logs, port::File& copy, uint64_t size) {
   Generation* found = nullptr;
   Result<> outcome;
-  parts_.table->each_in_group(group, [&](Generation& g) {
-    if (g.cursors.empty() || !g.truncated || g.readable()) return;
-    auto copied = continues_ended(copy, size, g);
-    if (!copied) outcome = std::unexpected(copied.error());
-    if (copied && *copied && (!found || found->proven < g.proven)) found = &g;
-  });
+  for (const LogName& log : logs)
+    parts_.table->each_in_group(group_of(log.directory, log.original), [&](Generation& g) {
+      if (g.cursors.empty() || !g.truncated || g.readable()) return;
+      auto copied = continues_ended(copy, size, g);
+      if (!copied) outcome = std::unexpected(copied.error());
+      if (copied && *copied && (!found || found->proven < g.proven)) found = &g;
+    });
   if (!outcome) return std::unexpected(outcome.error());
   return found;
 }
@@ -125,10 +156,10 @@ bool CopyWatch::gone_meanwhile(port::File& copy, const port::FileStat& compared)
 
 /// Returns the time since the last write to the file.
 Duration CopyWatch::unchanged_for(const std::pair<std::string, std::string>& key, const port::FileStat& stat) {
-  Waiting& w = waiting_[key];
-  if (w.size != stat.size || w.modified_ns != stat.modified_ns || w.since == Instant{})
-    w = {stat.size, stat.modified_ns, parts_.loop.now()};
-  return parts_.loop.now() - w.since;
+  const Instant now = parts_.loop.now();
+  Waiting& w = waiting_.try_emplace(key, Waiting{stat.size, stat.modified_ns, now, now}).first->second;
+  if (w.size != stat.size || w.modified_ns != stat.modified_ns) w = {stat.size, stat.modified_ns, now, w.first_seen};
+  return now - w.since;
 }
 
 /// Forgets those that are not there any more.
@@ -143,8 +174,16 @@ CopyWatch::Decision CopyWatch::judge(const std::string& directory, const std::st
                                      const port::FileStat& seen) {
   const auto key = std::pair(directory, name);
   Decision out{Verdict::unrelated, nullptr, seen};
-  const std::string group = group_of(directory, source.original);
-  if (source.rotation == 0 || parts_.table->group_size(group) > kGroupMax) return out;
+  const CategoryOptions* options = parts_.options_of(source.category);
+  const bool tail = in_tree(directory) || (options ? options->tail : parts_.options.tails());
+  const bool certain = source.rotation > 0;
+  std::vector<LogName> logs =
+      tail ? logs_of(directory, name, source) : std::vector<LogName>{{directory, source.original}};
+  if (!certain) logs.erase(logs.begin());
+  std::erase_if(logs, [this](const LogName& log) {
+    return parts_.table->group_size(group_of(log.directory, log.original)) > kGroupMax;
+  });
+  if (logs.empty()) return out;
   auto decided = [&](Verdict verdict, Generation* original) {
     waiting_.erase(key);
     out.verdict = verdict;
@@ -159,8 +198,6 @@ CopyWatch::Decision CopyWatch::judge(const std::string& directory, const std::st
   if (!now || identity_of(*now) != identity_of(seen)) return decided(Verdict::wait, nullptr);  // there is another event
   out.stat = *now;
   const port::FileStat& stat = out.stat;
-  const CategoryOptions* options = parts_.options_of(source.category);
-  const bool tail = in_tree(directory) || (options ? options->tail : parts_.options.tails());
   if (!waiting_.contains(key) && waiting_.size() >= kWaitingMax) make_room();
   if (waiting_.size() >= kWaitingMax) return decided(Verdict::unrelated, nullptr);
   if (stat.size == 0) {
@@ -169,7 +206,7 @@ CopyWatch::Decision CopyWatch::judge(const std::string& directory, const std::st
     out.again = true;
     return out;
   }
-  auto truncated = truncated_original(group, **file, stat.size);
+  auto truncated = truncated_original(logs, **file, stat.size);
   if (!truncated) {  // a read error
     out.verdict = Verdict::wait;
     out.again = true;
@@ -183,15 +220,21 @@ CopyWatch::Decision CopyWatch::judge(const std::string& directory, const std::st
     covered = true;                                        // or less, unless it is still being written
     original->retirement.kept_until = std::max(original->retirement.kept_until, parts_.loop.now() + kRemember);
   } else {
-    Live live = live_original(directory, group, source, **file, stat);
+    Live live = live_original(logs, source, **file, stat);
     original = live.original;
     // Truncated since this scan looked at it: the next one ends it, and then this is its copy.
     if (!original && !live.changes && !gone_meanwhile(**file, stat) &&
-        (unchanged_for(key, stat) >= kGivenUp || !unknown_original(directory, source, **file, stat)))
+        (unchanged_for(key, stat) >= kGivenUp || !certain || !unknown_original(directory, source, **file, stat)))
       return decided(Verdict::unrelated, nullptr);
     covered = original && std::ranges::all_of(original->cursors, [&](const auto& c) { return c->read >= stat.size; });
   }
   const Duration unchanged = unchanged_for(key, stat);
+  if (original) waiting_[key].log = log_of(*original);
+  if (!certain && (!original || original->readable())) {
+    if (unchanged >= kGivenUp || parts_.loop.now() - waiting_[key].first_seen >= kTruncationAwaited)
+      return decided(Verdict::unrelated, nullptr);
+    covered = false;
+  }
   if (unchanged >= kStable && covered && has_whole_line(**file, stat.size)) return decided(Verdict::copy, original);
   out.verdict = Verdict::wait;
   out.again = !covered || unchanged < kGivenUp;
@@ -204,9 +247,10 @@ bool CopyWatch::still_copied(Generation& copy, const SourceName& source) {
   auto stat = (*file)->stat();
   if (!stat || stat->size == 0 || identity_of(*stat) != copy.identity) return false;
   if (parts_.table->group_size(copy.group) > kGroupMax) return false;
-  auto truncated = truncated_original(copy.group, **file, stat->size);
+  const std::vector<LogName> logs{{log_of(copy).directory, source.original}};
+  auto truncated = truncated_original(logs, **file, stat->size);
   if (!truncated || *truncated) return true;  // after a read error it is looked at again
-  const Live live = live_original(copy.directory, copy.group, source, **file, *stat);
+  const Live live = live_original(logs, source, **file, *stat);
   return live.original || live.changes;
 }
 

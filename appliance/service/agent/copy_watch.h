@@ -7,15 +7,22 @@
 // original name, or of a younger rotation (`cp x.log.1 x.log.2`) or copy. Rotation by rename keeps the inode and is
 // never mistaken for a copy. An empty file is not a copy yet, nor is a part of the first line.
 //
+// With logrotate's `olddir`, the copy lies in a directory without its log, so all tailed logs of that name are
+// compared. With `extension`, it is named x.1.log, which may as well be a log of its own that begins alike. Such a file
+// is a copy only if the original is truncated.
+//
 // Not recognized: a copy that appears more than a minute after its original was truncated and delivered.
 #pragma once
 
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
+#include <vector>
 
 #include "core/agent/source_name.h"
 #include "service/agent/generation_table.h"
+#include "service/agent/past_files.h"
 
 namespace ph::agent {
 
@@ -37,6 +44,10 @@ class CopyWatch {
   /// Judges new content at `directory`/`name`. After a read error the verdict is to wait.
   Decision judge(const std::string& directory, const std::string& name, const SourceName& source,
                  const port::FileStat& stat);
+  /// Returns the logs of which a tailed file may be a rotation. The first is the one that its name and directory give.
+  std::vector<LogName> logs_of(const std::string& directory, const std::string& name, const SourceName& source) const;
+  /// Returns the directories with a file that has waited for the truncation of this log.
+  std::set<std::string> directories_awaiting(const LogName& log) const;
   /// Whether a known copy that grew still goes along with another file: the copying is not over.
   bool still_copied(Generation& copy, const SourceName& source);
   /// The known copy that has the bytes of a truncated generation which were in flight when the process ended; null:
@@ -48,15 +59,17 @@ class CopyWatch {
     uint64_t size = 0;
     int64_t modified_ns = 0;
     Instant since{};
+    Instant first_seen{};
+    LogName log{};  // whose bytes it has
   };
   struct Live {
     Generation* original = nullptr;
     bool changes = false;  // none, but a possible copy has changed and will be checked
   };
-  Live live_original(const std::string& directory, const std::string& group, const SourceName& source, port::File& copy,
+  Live live_original(const std::vector<LogName>& logs, const SourceName& source, port::File& copy,
                      const port::FileStat& stat);
-  Result<Generation*> truncated_original(const std::string& group, port::File& copy, uint64_t size);
-  bool may_be_original(const Generation& g, const std::string& directory, const SourceName& source);
+  Result<Generation*> truncated_original(const std::vector<LogName>& logs, port::File& copy, uint64_t size);
+  bool may_be_original(const Generation& g, const LogName& log, const SourceName& source);
   bool unknown_original(const std::string& directory, const SourceName& source, port::File& copy,
                         const port::FileStat& stat);
   Result<bool> continues(port::File& copy, uint64_t size, Generation& live);

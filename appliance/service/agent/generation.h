@@ -111,6 +111,7 @@ struct EventProgress {
   std::optional<uint64_t> unsent_from;   // at a stop: no receiver has got these positions in this run
   bool parts_before = false;             // a split line behind `read` may have parts before it
   std::optional<Instant> split_since;    // the line at `read` has waited for its last part since then
+  std::optional<Instant> awaited_until;  // younger files wait for its last event until then
   CopyPlace copy_place;
   uint64_t read_before = 0;  // the run before has handed out at least these positions
 };
@@ -189,6 +190,7 @@ struct FileSettings {
 struct FileSighting {
   bool verified = false;          // looked at since the process started
   bool unreadable = false;        // could not be opened when last tried
+  bool awaits_copy = false;       // follows a truncation, and is read when the scanner has looked for the copy
   std::optional<uint32_t> owner;  // user id of the file's owner, once it was seen
   int64_t modified_ns = 0;
   uint64_t in_scan = 0;  // number of the last scan that found it

@@ -22,6 +22,19 @@ constexpr size_t kOwnerTimesFree = 3;
 
 constexpr Duration kCopyAwaited = std::chrono::minutes(1);  // after another program truncated the file
 
+std::pair<std::string_view, std::string_view> name_and_group(std::string_view group) {
+  return {group.substr(group.rfind('/') + 1), group};
+}
+
+/// Returns the generation that has the name of a rotation's log; null if there is none, or the file is no rotation.
+Generation* current_file_of(Parts& parts, const Generation& rotation) {
+  const LogName log = log_of(rotation);
+  if (rotation.in_hidden() || rotation.name == log.original) return nullptr;
+  const auto stat = parts.tree.stat(log.directory, log.original).value_or(std::nullopt);
+  Generation* const g = stat ? parts.table->by_inode(stat->device, stat->inode) : nullptr;
+  return g && g != &rotation && g->group == rotation.group && g->identity == identity_of(*stat) ? g : nullptr;
+}
+
 const TargetOptions& options_of(const AgentOptions& agent, const AgentSource& source) {
   const RouteOptions& route = *std::ranges::find(agent.routes, source.route(), &RouteOptions::name);
   return *std::ranges::find(route.targets, source.target(), &TargetOptions::name);
@@ -69,7 +82,9 @@ Generation& GenerationTable::add(std::unique_ptr<Generation> g) {
   ref.arrivals.written_at = parts_.loop.wall_now();
   ref.settings.options = parts_.options_of(ref.category);
   ref.open.big = is_big(ref.name);
-  groups_[ref.group].emplace(std::pair(ref.order, ref.id.value), &ref);
+  const auto [group, is_new] = groups_.try_emplace(ref.group);
+  if (is_new) group_names_.insert(name_and_group(group->first));
+  group->second.emplace(std::pair(ref.order, ref.id.value), &ref);
   generations_[ref.id] = std::move(g);
   if (ref.readable()) attach(ref);
   if (auto route = parts_.options.route_of(ref.category); route && *route < parts_.sources_of_route.size()) {
@@ -404,7 +419,26 @@ Generation& GenerationTable::add_new(Place place, const port::FileStat& stat) {
     parts_.ledger->touch(*c);  // also before it moves: the records list the targets of the route
   }
   if (!ref.cursors.empty()) parts_.ledger->touch(ref);
+  // A rotation can be found after the file that its program writes now, as after two `copytruncate` during a stop.
+  if (Generation* const younger = current_file_of(parts_, ref)) {
+    for (auto& c : younger->cursors) c->source->groups().remove(*c);
+    OrderingGroup& group = groups_.at(ref.group);
+    group.erase({younger->order, younger->id.value});
+    younger->order = next_order_++;
+    group.emplace(std::pair(younger->order, younger->id.value), younger);
+    if (!younger->cursors.empty()) parts_.ledger->touch(*younger);
+    for (auto& c : younger->cursors)
+      if (has_data(*c)) c->source->ready(*c);
+  }
   return ref;
+}
+
+std::vector<const Generation*> GenerationTable::logs_named(std::string_view original, size_t count) const {
+  std::vector<const Generation*> out;
+  for (auto it = group_names_.lower_bound({original, std::string_view()});
+       it != group_names_.end() && it->first == original && out.size() < count; ++it)
+    out.push_back(groups_.at(std::string(it->second)).begin()->second);
+  return out;
 }
 
 Generation& GenerationTable::replace(Generation& old, const port::FileStat& stat) {
@@ -528,7 +562,10 @@ void GenerationTable::erase(StreamId id) {
   for (auto& c : g.cursors) c->source->remove_stream(*c);
   auto group = groups_.find(g.group);
   group->second.erase({g.order, g.id.value});
-  if (group->second.empty()) groups_.erase(group);
+  if (group->second.empty()) {
+    group_names_.erase(name_and_group(group->first));
+    groups_.erase(group);
+  }
   woken_.erase(id);
   generations_.erase(it);
 }

@@ -2,6 +2,7 @@
 // objects that the files of this room share; the agent creates them once.
 #pragma once
 
+#include <algorithm>
 #include <map>
 #include <memory>
 #include <set>
@@ -131,7 +132,8 @@ class GenerationTable {
   Generation* by_inode(uint64_t device, uint64_t inode);
   /// Returns the device numbers that generations have had since the start.
   const std::set<uint64_t>& devices() const { return devices_; }
-  bool group_known(const std::string& group) const { return groups_.contains(group); }
+  /// Returns one generation each of at most `count` logs that have this name, in any directory.
+  std::vector<const Generation*> logs_named(std::string_view original, size_t count) const;
   size_t group_size(const std::string& group) const {
     auto it = groups_.find(group);
     return it == groups_.end() ? 0 : it->second.size();
@@ -198,12 +200,18 @@ class GenerationTable {
   std::set<uint64_t> devices_;
   using OrderingGroup = std::map<std::pair<uint64_t, uint64_t>, Generation*>;  // by order, then id
   std::unordered_map<std::string, OrderingGroup> groups_;
-  std::map<std::string, Kept> kept_for_;  // by target that its route lost
+  std::set<std::pair<std::string_view, std::string_view>> group_names_;  // file name and whole key in groups_
+  std::map<std::string, Kept> kept_for_;                                 // by target that its route lost
   uint64_t orphaned_bytes_lost_ = 0;
   std::unordered_map<uint32_t, size_t> files_of_;  // by owner
   uint64_t next_order_ = 1;
   std::set<StreamId> woken_;
 };
+
+/// Returns the time by which new files are ordered. A copy such as `cp -a` is born later than it was last written.
+inline int64_t begun_ns(const port::FileStat& stat) {
+  return std::min(stat.birth_ns, stat.modified_ns);
+}
 
 inline Identity identity_of(const port::FileStat& stat) {
   return {stat.device, stat.inode, stat.birth_ns};

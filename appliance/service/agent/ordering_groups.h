@@ -1,10 +1,8 @@
 // OrderingGroups: the order in which a target gets the lines of its files. Owned by an AgentSource.
 //
-// A group is a group of files with a common order: a first-level file with its rotations, or a category's directory.
-// Groups with data take turns, one batch each. Within a group the source reads a generation to its end, then the next
-// younger one; after the youngest it starts with the oldest again. A group with a backlog of some seconds and at least
-// a megabyte in older files gives most of its turns to its youngest file (TargetOptions::live_share), so that new
-// events are not delayed. The order within each file is always kept.
+// A group has the files with a common order: a category's directory, or a log with its rotations, also if each has a
+// date or an index in its name. Groups with data take turns, one batch each. A group's turn goes to its oldest file
+// that has data, so no line overtakes an older one of its log.
 //
 // If a receiver does not take a category (quota, full spool, blocked files), its group is held: it has no turns, so
 // that its events use no memory of others.
@@ -13,13 +11,11 @@
 #include <cstdint>
 #include <deque>
 #include <map>
-#include <optional>
 #include <set>
 #include <string>
 #include <unordered_map>
 #include <unordered_set>
 
-#include "port/loop.h"
 #include "service/agent/generation.h"
 
 namespace ph::agent {
@@ -28,14 +24,12 @@ class OrderingGroups {
  public:
   struct Group {
     std::map<uint64_t, Cursor*> with_data;  // by order of the generation
-    uint64_t at = 0;                        // where the group goes on
     bool queued = false;                    // it waits for its turn, or has it
-    std::optional<Instant> behind_since;    // data in more than one generation
-    uint32_t turns = 0;                     // while behind
     const std::string* name = nullptr;      // its key
-  };
 
-  OrderingGroups(uint32_t live_share, port::Loop& loop) : live_share_(live_share), loop_(loop) {}
+    /// Returns the cursor that the turn is for; the group has data.
+    Cursor& oldest() const { return *with_data.begin()->second; }
+  };
 
   /// The cursor has data.
   void add(Cursor& c);
@@ -53,12 +47,7 @@ class OrderingGroups {
 
   /// Begins the turn of the next group. Null: there is none. End the turn by end_turn() or suspend().
   Group* next_turn();
-  /// Returns the cursor that the turn is for; the group has data.
-  Cursor& choose(Group& group);
-  /// The cursor has no more data: the group continues with the next younger generation.
-  void pass(Group& group, Cursor& c);
-  /// The group waits for its next turn. A group without data costs no memory, and begins at its oldest generation
-  /// again.
+  /// The group waits for its next turn. A group without data costs no memory.
   void end_turn(Group& group);
   /// The group has no turn until add() or remove() is called for it.
   void suspend(Group& group);
@@ -72,8 +61,6 @@ class OrderingGroups {
  private:
   void enqueue(Group& group);
 
-  const uint32_t live_share_;
-  port::Loop& loop_;
   std::unordered_map<std::string, Group> groups_;
   std::deque<Group*> turns_;
   std::unordered_set<const Group*> suspended_;

@@ -2,14 +2,11 @@
 
 #include <gtest/gtest.h>
 
-#include "support/agent_bench.h"
-
 namespace ph::agent {
 namespace {
 
 struct SuspendedGroup : testing::Test {
-  test::ManualLoop loop;
-  OrderingGroups groups{0, loop};
+  OrderingGroups groups;
   Generation files[2];
   Cursor cursors[2];
 
@@ -31,7 +28,7 @@ TEST_F(SuspendedGroup, continues_with_the_next_file_if_the_awaited_one_ends) {
   EXPECT_FALSE(groups.any_suspended());
   OrderingGroups::Group* const group = groups.next_turn();
   ASSERT_TRUE(group);
-  EXPECT_EQ(&groups.choose(*group), &cursors[1]);
+  EXPECT_EQ(&group->oldest(), &cursors[1]);
 }
 
 TEST_F(SuspendedGroup, does_not_count_while_it_is_held) {

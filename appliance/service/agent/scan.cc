@@ -43,7 +43,7 @@ std::string original_of_numbered(Parts& parts, const std::string& directory, con
   std::string base = base_name(name);
   if (!name.starts_with(base + ".")) return "";
   const bool has_log =
-      parts.table->group_known(group_of(directory, base)) || parts.tree.stat(directory, base).value_or(std::nullopt);
+      parts.table->group_size(group_of(directory, base)) > 0 || parts.tree.stat(directory, base).value_or(std::nullopt);
   return (has_log && parts.lost_files->is_new(directory, stat)) || Successors(parts).find(directory, name, stat) ? base
                                                                                                                  : "";
 }
@@ -103,6 +103,15 @@ std::expected<Place, FileRefusal> admit_file(Parts& parts, CategoryQuota& quota,
 bool is_tailed(const Parts& parts, const FreshFile& f) {
   const CategoryOptions* const options = parts.options_of(f.source.category);
   return in_tree(f.directory) || (options ? options->tail : parts.options.tails());
+}
+
+/// Gives a rotation in an `olddir` the order of its log, if only one log of a tree has that name and category.
+void join_log(const Parts& parts, const std::vector<LogName>& logs, Place& place) {
+  if (!in_tree(place.directory) || logs.size() != 2 || !in_tree(logs[1].directory) ||
+      logs[1].original != logs[0].original)
+    return;
+  for (const Generation* const g : parts.table->logs_named(logs[1].original, logs.size()))
+    if (log_of(*g) == logs[1] && g->category == place.category) place.group = g->group;
 }
 
 }  // namespace
@@ -476,7 +485,7 @@ void Scanner::found(const std::string& directory, const std::string& name, const
 
 SourceName Scanner::source_of(const std::string& directory, const std::string& name) const {
   return source_name(directory, name, [&](std::string_view original) {
-    if (parts_.table->group_known(group_of(directory, original))) return true;
+    if (parts_.table->group_size(group_of(directory, original)) > 0) return true;
     auto sibling = parts_.tree.stat(directory, std::string(original));
     return sibling && sibling->has_value();
   });
@@ -510,13 +519,14 @@ void Scanner::create_fresh() {
   if (fresh_.empty()) return backlogs_.refill();
   std::map<std::pair<std::string, std::string>, int64_t> born;  // of each original
   for (const Fresh& f : fresh_) {
-    auto [it, added] = born.try_emplace({f.directory, f.source.original}, f.stat.birth_ns);
-    if (!added) it->second = std::min(it->second, f.stat.birth_ns);
+    auto [it, added] = born.try_emplace({f.directory, f.source.original}, begun_ns(f.stat));
+    if (!added) it->second = std::min(it->second, begun_ns(f.stat));
   }
   for (Fresh& f : fresh_) f.group_birth = born[{f.directory, f.source.original}];
   std::sort(fresh_.begin(), fresh_.end(), [](const Fresh& a, const Fresh& b) {
-    return std::tie(a.group_birth, a.directory, a.source.original, b.source.rotation, a.stat.birth_ns, a.name) <
-           std::tie(b.group_birth, b.directory, b.source.original, a.source.rotation, b.stat.birth_ns, b.name);
+    const int64_t a_begun = begun_ns(a.stat), b_begun = begun_ns(b.stat);
+    return std::tie(a.group_birth, a.directory, a.source.original, b.source.rotation, a_begun, a.name) <
+           std::tie(b.group_birth, b.directory, b.source.original, a.source.rotation, b_begun, b.name);
   });
   std::vector<Fresh> fresh;
   fresh.swap(fresh_);
@@ -548,6 +558,7 @@ void Scanner::create(Fresh& f) {
   if (copy.verdict == CopyWatch::Verdict::wait) {
     if (copy.again) rescan_within(kAbsentRescan + kAbsentRescan);
   } else if (copy.verdict == CopyWatch::Verdict::unrelated) {
+    if (is_tailed(parts_, f)) join_log(parts_, copies_.logs_of(f.directory, f.name, f.source), place);
     Successors successors(parts_);
     const auto predecessor = is_tailed(parts_, f) ? successors.find(f.directory, f.name, copy.stat) : std::nullopt;
     if (predecessor && !predecessor->complete) return rescan_within(kAbsentRescan);
@@ -561,6 +572,9 @@ void Scanner::create(Fresh& f) {
     copy.original->seen.absences = 0;
     parts_.table->move_to_copy(*copy.original, std::move(place), copy.stat);
   } else {
+    place.group = copy.original->group;
+    place.category = copy.original->category;
+    if (!copy.original->settings.shown_path.empty()) place.shown_path = copy.original->settings.shown_path;
     parts_.table->create_copy(std::move(place), copy.stat, *copy.original).seen.in_scan = scan_;
   }
 }

@@ -26,9 +26,18 @@ void Scanner::replaced(Generation& g, const port::FileStat& stat) {
   g.truncated = true;
   if (is_rotation(g)) return begin_anew(g, stat);
   const std::string directory = g.directory;
-  learn(parts_.table->replace(g, stat));
-  // The copy may exist already, with or without a notification.
-  if (directory != kHiddenDirectory) look_around(directory);
+  const LogName log = log_of(g);
+  Generation& next = parts_.table->replace(g, stat);
+  learn(next);
+  if (directory == kHiddenDirectory) return;
+  // The copy may exist already, with or without a notification. Its unread lines precede those of the new content.
+  look_around(directory);
+  for (const std::string& other : copies_.directories_awaiting(log)) look_around(other);
+  next.seen.awaits_copy = parts_.running;
+  parts_.post([this, id = next.id] {
+    Generation* const waiting = parts_.table->find(id);
+    if (waiting && std::exchange(waiting->seen.awaits_copy, false)) parts_.table->wake(*waiting);
+  });
 }
 
 /// Ends the generation, and treats the present content of its file like a new file.
