@@ -31,7 +31,8 @@ def link_cost(program, lines, *, tls=None, receivers=1, connections=1):
 
     fars = [net.node(f"far{n}", receiver={"tls": bool(tls)}, routes=[{"name": "all", "to": ["files"]}], **tables(f"far{n}"))
             for n in range(receivers)]
-    edge = net.edge("edge", fars, upstream={"tls": bool(tls), "connections": connections, "compress": "none"},
+    edge = net.edge("edge", fars, upstream={"tls": bool(tls), "connections": connections, "compress": "none",
+                                            "balance": "round_robin"},
                     **tables("edge"))
     try:
         net.start()

@@ -142,6 +142,8 @@ def main():
         raise SystemExit(0 if long_way_mobile.run(build / "posthouse", folder, asked.mobile) else 1)
     way = {"delay_ms": asked.round_trip // 2, "rate": asked.rate, "queue": 4 * MIB}
     upstream = {key: value for key, value in (("window_max", asked.window), ("connections", asked.connections)) if value}
+    if asked.connections:
+        upstream["balance"] = "round_robin"  # its one log would use only one of them
     ratios = []
     for _ in range(asked.runs):
         shutil.rmtree(folder, ignore_errors=True)

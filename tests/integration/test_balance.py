@@ -46,7 +46,7 @@ def test_l3_one_of_three_receivers_is_killed_with_batches_in_flight(net, rng, fu
     """L3: 600,000 lines (short form: 60,000), the receiver killed while its disk is busy: none lost, none twice in one
     receiver's files, and twice over all no more than were counted."""
     fars = [net.receiver(f"far{n}") for n in range(3)]
-    edge = net.edge("edge", fars, upstream={"resume_timeout": "1s"})
+    edge = net.edge("edge", fars, upstream={"balance": "round_robin", "resume_timeout": "1s"})
     net.start()
     wait_ready(edge)  # otherwise two receivers can take all lines before the edge has connected to the third
     total = 600_000 if full else 60_000
@@ -73,7 +73,7 @@ def test_l3_one_of_three_receivers_is_killed_with_batches_in_flight(net, rng, fu
 def test_a_receiver_that_returns_is_used_again(net):
     """A receiver that returns takes its share of new lines within two seconds."""
     fars = [net.receiver(f"far{n}") for n in range(2)]
-    edge = net.edge("edge", fars, upstream={"resume_timeout": "500ms"})
+    edge = net.edge("edge", fars, upstream={"balance": "round_robin", "resume_timeout": "500ms"})
     net.start()
     writers.append_lines(edge.source_dir / "clicks/1.log", "s", 0, 100)
     net.wait_drained(flush=False)
@@ -191,7 +191,7 @@ def test_replayed_lines_follow_their_own_keys(net):
 def test_several_connections_carry_a_stream_and_a_kill_doubles_nothing(net, rng):
     """connections = 4: each line once, over kills of the sender and of the receiver in the middle."""
     far = net.receiver("far")
-    edge = net.edge("edge", [far], upstream={"connections": 4})
+    edge = net.edge("edge", [far], upstream={"balance": "round_robin", "connections": 4})
     net.start()
     wait_until(lambda: far.status()["receiver"]["connections"] == 4, 20)  # each has its own delay after a refusal
     producer = writers.Producer(edge.source_dir / "clicks", 60_000, 30_000, rng)

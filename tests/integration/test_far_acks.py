@@ -13,7 +13,7 @@ import pytest
 ROUTE_KEYS = [{"ack": "far"}, {"name": "renamed"}, {"to": ["next", "files"]}, {"spool": {"size_max": "1GiB"}},
               {"spool": {"expire_after": "1h"}}, {"spool": {"size_max": "1GiB", "on_full": "drop_oldest"}}]
 UPSTREAM_KEYS = [{"balance": {"hash": {"prefix": ":"}}}, {"window_max": "1MiB"}, {"rate": "1MiB/s"}, {"connections": 2},
-                 {"compress": "zstd"}, {"live_ratio": 0}, {"connect_timeout": "5s"}, {"request_timeout": "40s"},
+                 {"compress": "zstd"}, {"balance": "round_robin"}, {"connect_timeout": "5s"}, {"request_timeout": "40s"},
                  {"resume_timeout": "40s"}, {"dedup": "strict"}, {"dedup": "strict", "strict_give_up": "1h"}]
 
 

@@ -59,7 +59,7 @@ def test_each_of_three_killed_five_times(net, rng, full):
 
 def test_two_receivers_in_turn_one_killed_ten_times(net, rng, full):
     one, two = net.receiver("one"), net.receiver("two")
-    relay = net.relay("relay", [one, two], upstream={"resume_timeout": "60s"})  # a loaded machine starts a node slowly
+    relay = net.relay("relay", [one, two], upstream={"balance": "round_robin"})
     net.edge("edge", [relay])
     net.start()
     run(net, rng, 600_000 if full else 60_000, 60 if full else 12, [two], 10, [one, two])

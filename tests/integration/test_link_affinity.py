@@ -1,4 +1,4 @@
-"""With several addresses and no hash, MQTT messages use one address at a time, and lines take turns."""
+"""With several addresses and no hash, MQTT messages use one address at a time, also if lines take turns."""
 import contextlib
 
 import pytest
@@ -36,8 +36,9 @@ def publish(device, sent, count):
 @pytest.mark.parametrize("relayed", [False, True])
 def test_messages_use_one_address_and_lines_all(net, shops, relayed):
     receivers = [net.receiver(name) for name in "ab"]
-    nexts = [net.relay("relay", receivers)] if relayed else receivers
-    gateway = net.edge("gw", nexts, routes=[UP, REST], listener=True, upstream={"connections": 2})
+    turns = {"balance": "round_robin"}
+    nexts = [net.relay("relay", receivers, upstream=turns)] if relayed else receivers
+    gateway = net.edge("gw", nexts, routes=[UP, REST], listener=True, upstream={"connections": 2, **turns})
     net.start()
     wait_connected(gateway, *(nexts if relayed else []))
     publish(shops.client(gateway), [], 40)

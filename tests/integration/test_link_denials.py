@@ -147,7 +147,7 @@ def test_parking_ends_under_steady_traffic(shops, ack):
 def test_a_stream_is_released_when_another_receiver_has_taken_its_denied_events(shops):
     strict = receiver(shops, {"name": "shop-*", "categories": TYPO})
     other = shops.net.node("other", receiver={}, routes=[{"name": "all", "to": ["files"]}], tls=shops.issue("other")).start()
-    edge = edge_of(shops, strict, {"addresses": [strict.link, other.link]})
+    edge = edge_of(shops, strict, {"addresses": [strict.link, other.link], "balance": "round_robin"})
 
     def parks():
         assert senders.post(edge, "/events/orders", b"0\n").status == 200

@@ -126,7 +126,7 @@ def test_events_that_a_relay_has_lost_are_sent_again(net, accident, which, dedup
 def test_only_the_share_of_a_relay_that_is_gone_is_sent_again(net):
     far = net.receiver("far")
     relays = [net.relay(f"relay-{n}", [far]).start() for n in range(3)]
-    edge = net.edge("edge", relays, routes=FAR, upstream={"resume_timeout": "300ms"}).start()
+    edge = net.edge("edge", relays, routes=FAR, upstream={"balance": "round_robin", "resume_timeout": "300ms"}).start()
     write(edge, "file", 9000)
     delivered(edge, 9000)
     gone = max(relays, key=lambda relay: relay.total("in"))

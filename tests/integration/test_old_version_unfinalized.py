@@ -86,7 +86,8 @@ def test_a_retained_message_waits_and_finalize_alone_releases_it(net, program):
 
 def test_a_finalized_receiver_takes_the_events_of_one_that_is_not(net, program):
     behind, ahead = start_unfinalized(net.receiver("behind"), program), net.receiver("ahead").start()
-    edge = net.edge("edge", [behind, ahead], routes=[{"name": "all", "to": ["next"], "time_key": "ts"}]).start()
+    edge = net.edge("edge", [behind, ahead], upstream={"balance": "round_robin"},
+                    routes=[{"name": "all", "to": ["next"], "time_key": "ts"}]).start()
     for count in range(1, 11):
         append(edge.source_dir / "rich/1.log", LINE)
 

@@ -91,7 +91,7 @@ def test_a_frozen_receiver_that_thaws(net):
 def test_a_stopped_receiver_gives_its_events_back_while_new_lines_flow(net):
     """The kernel of a stopped process goes on accepting bytes. That must not keep its events from the other receiver."""
     stopped, other = net.receiver("stopped"), net.receiver("other")
-    edge = net.edge("edge", [stopped, other], upstream={"request_timeout": "2s", "resume_timeout": "1s"})
+    edge = net.edge("edge", [stopped, other], upstream={"balance": "round_robin", "request_timeout": "2s", "resume_timeout": "1s"})
     net.start()
     written, due = 0, time.monotonic()
 

@@ -128,7 +128,7 @@ def test_receivers_without_a_cluster_are_audited_together(net, tmp_path):
     first = net.receiver("first")
     address = f"127.0.0.1:{net.ports.take()}"
     second = net.node("second", receiver={}, routes=[{"name": "all", "to": ["files"]}], api={"bind": address})
-    edge = net.edge("edge", [first, second])
+    edge = net.edge("edge", [first, second], upstream={"balance": "round_robin"})
     net.start()
     counts = share(edge, [first, second])
     assert "second" in has_row([first], state="unknown", unknown=counts[1])["reason"]
@@ -147,7 +147,7 @@ def test_receivers_without_a_cluster_are_audited_together(net, tmp_path):
 
 def test_each_member_answers_for_its_cluster_and_the_alarm_needs_no_command(net, make_cluster):
     members = list(add_receivers(make_cluster("ab", route=[{"name": "all", "to": ["files"]}])).start())
-    relay = net.relay("relay", members).start()
+    relay = net.relay("relay", members, upstream={"balance": "round_robin"}).start()
     edge = net.edge("edge", [relay]).start()
     share(edge, members)
     for member in members:

@@ -16,7 +16,7 @@ def in_flight(edge, victim):
 def vanish(net, rng, dedup, runs, batches):
     """Two receivers; each run freezes one until `batches` are in its hands, kills it and starts it again."""
     far = [net.receiver("far-1"), net.receiver("far-2")]
-    edge = net.edge("edge", far, upstream={"dedup": dedup, "request_timeout": "2s", "resume_timeout": "500ms"})
+    edge = net.edge("edge", far, upstream={"balance": "round_robin", "dedup": dedup, "request_timeout": "2s", "resume_timeout": "500ms"})
     net.start()
     wait_until(lambda: all(r["state"] == "ready" for r in edge.status()["upstreams"][0]["receivers"]), 30, "no receivers")
     producer = writers.Producer(edge.source_dir / CATEGORY, 2000 * runs, 4000, rng)
@@ -71,7 +71,7 @@ def test_fast_counts_what_may_have_come_twice(net, rng, full):
 def test_an_owner_that_is_away_is_waited_for_and_the_rest_goes_on(net, rng):
     """Killed for longer than resume_timeout: only batches that it alone may have published wait, with an alarm."""
     far = [net.receiver("far-1"), net.receiver("far-2")]
-    edge = net.edge("edge", far, upstream={"dedup": "strict", "request_timeout": "2s", "resume_timeout": "500ms"})
+    edge = net.edge("edge", far, upstream={"balance": "round_robin", "dedup": "strict", "request_timeout": "2s", "resume_timeout": "500ms"})
     net.start()
     producer = writers.Producer(edge.source_dir / CATEGORY, 40_000, 10_000, rng)
     producer.start()

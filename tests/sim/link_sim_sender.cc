@@ -34,7 +34,9 @@ void SendingNode::start() {
     options.receivers.push_back({address(r), static_cast<uint32_t>(1 + r % 3)});
   options.window_bytes = world_.profile.window;
   if (world_.profile.hash) options.hash = link::HashRule{link::HashRule::By::regex, "[xR]([0-9])", 0};
+  options.round_robin = run_ % 3 == 0;
   if (!world_.default_timers()) {
+    options.lines_timeout = 4s;
     options.request_timeout = 3s;
     options.resume_timeout = 1s;
     options.probe_max = 1s;

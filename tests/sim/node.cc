@@ -30,7 +30,7 @@ void restore_timers(settings::Settings& all) {
   if (all.agent) restore(*all.agent, &Agent::rotate_age, &Agent::rescan_interval, &Agent::delete_grace);
   for (Upstream& upstream : all.upstreams) {
     restore(upstream, &Upstream::connect_timeout, &Upstream::request_timeout);
-    restore(upstream.failover, &settings::Failover::resume_timeout);
+    if (upstream.failover.resume_timeout < limits::kResumeTimeout) upstream.failover.resume_timeout.reset();
   }
   if (!all.receiver) return;
   for (settings::Category& category : all.receiver->categories) restore(category, &settings::Category::chunk_interval);

@@ -21,8 +21,11 @@ class SenderScript {
   explicit SenderScript(link::SenderOptions options, uint64_t seed = 1) : random_(seed) {
     sender_ = link::Sender::make(std::move(options), random_);
   }
-  static link::SenderOptions receivers(size_t count) {
-    link::SenderOptions o;
+  /// Returns the options of `balance = "round_robin"` and `resume_timeout = "5s"`, with which a few batches of one
+  /// stream reach all receivers.
+  static link::SenderOptions receivers(size_t count, link::SenderOptions o = {}) {
+    o.round_robin = true;
+    o.lines_timeout = o.resume_timeout;
     for (size_t r = 0; r < count; ++r) o.receivers.push_back({"r" + std::to_string(r), 1});
     return o;
   }

@@ -46,7 +46,7 @@ ADVANCED = {
     "agent.category": "multiline_lines multiline_bytes multiline_timeout",
     "receiver": "connections_max categories_max peer_categories_max memory_max staging_max stream_ttl",
     "input": "categories_max request_max request_timeout memory_max connections_max idempotency_ttl idempotency_keys_max",
-    "upstream": "window_max connections live_ratio connect_timeout request_timeout resume_timeout strict_give_up keep_alive "
+    "upstream": "window_max connections connect_timeout request_timeout resume_timeout strict_give_up keep_alive "
                 "bridge_flag inflight_max batch_max batch_interval",
     "broker": "workers connect_timeout keep_alive_max inflight_max topic_levels_max wildcard_levels_max topic_alias_max "
               "client_id_max awaiting_rel_max sessions_per_user_max sessions_per_address_max subscriptions_max delayed_max "

@@ -5,6 +5,7 @@
 
 #include "core/link/sender_balance.h"
 #include "core/link/sender_hash.h"
+#include "core/link/sender_order.h"
 #include "core/link/sender_pace.h"
 #include "core/link/sender_parking.h"
 #include "core/link/sender_resume.h"
@@ -114,7 +115,8 @@ class SenderCore final : public Sender {
   SenderSchedule schedule_{state_, partitions_};
   SenderWindow window_{state_, partitions_, parking_, range_owners_, schedule_};
   SenderFlow flow_{state_, parking_, schedule_, window_};
-  SenderDispatch dispatch_{state_, partitions_, parking_, range_owners_, schedule_, window_, flow_};
+  SenderOrder order_{state_, schedule_};
+  SenderDispatch dispatch_{state_, partitions_, parking_, range_owners_, schedule_, window_, flow_, order_};
   SenderConnections connections_{state_, partitions_, parking_, range_owners_, schedule_, window_};
   bool started_ = false;
 };
@@ -213,6 +215,7 @@ void SenderCore::on(ReceiverIndex r, const Ack& ack) {
   }
   window_.mark_dirty(*s);
   connections_.check_answers(r);
+  connections_.limit_span(*s);
 }
 
 void SenderCore::durable(SourceIndex, StreamId stream, ReceiverIndex receiver, Instant now) {
@@ -255,11 +258,15 @@ void SenderCore::offer(SourceIndex source, SenderBatch batch, Instant now) {
   s->next = batch.last;
   flow_.offered(source, batch.packed.size());
   if (batch.fingerprint != 0) s->checkpoint = {batch.last, batch.fingerprint};
+  const uint64_t first = batch.first;
+  const Slice packed = batch.packed;
   // Leaves space for the frame header.
   if (batch.packed.size() > limits::kFrameMax - 256)
     window_.add_oversize(*s, batch);
   else
     window_.add_batch(*s, std::move(batch));
+  order_.offered(*s, first, packed);
+  connections_.limit_span(*s);
   finish();
 }
 

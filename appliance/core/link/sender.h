@@ -9,10 +9,11 @@
 // - After a start, no event of a stream is sent before each receiver that an earlier run may have used has answered
 //   RESUME, or was unreachable for resume_timeout.
 // - The unacknowledged batches of a lost receiver are uncertain. They are sent again to this receiver after it has
-//   answered RESUME, or to another one after resume_timeout. The second case is counted as rerouted: the batches leave
-//   only after counted() confirms that the count is on disk, so that no possible copy is forgotten in a crash. With one
-//   configured receiver they wait.
-// - Each receiver gets a stream in ascending order; resent batches precede newer ones.
+//   answered RESUME, or to another one: messages after resume_timeout, lines after lines_timeout, while newer lines
+//   pass them. The second case is counted as rerouted: the batches leave only after counted() confirms that the count
+//   is on disk, so that no possible copy is forgotten in a crash. With one configured receiver they wait.
+// - Pending batches of a stream leave in ascending order, and those of one key (order_key.h) in the order of their
+//   offers, also if they belong to different streams.
 // - If a receiver with batches in flight makes no progress for request_timeout, it is disconnected. Progress is an ACK
 //   of accepted events, a RESUMED or a CREDIT. Bytes that its kernel accepts do not count: the kernel of a stopped
 //   process accepts them for hours (docs/progress.md).
@@ -23,8 +24,7 @@
 // - A batch has at most the bytes that receivers acknowledge in about a second (batch_bytes()), and the first ones to a
 //   receiver have at most 16 KiB, so that a link of 50 kbit/s makes progress within each request_timeout.
 // - An address can have several connections. Each one is a receiver with its own flow. All connections to an address
-//   count as one receiver for WillUse and for the state of an earlier run. The order within a stream then holds only
-//   within each connection.
+//   count as one receiver for WillUse and for the state of an earlier run.
 // - With a configured rate, frames are sent only within SendRate. Resent batches count.
 // - Only hop acknowledgements affect the health of receivers and the window; far acknowledgements only release sources.
 // - Strict (sender_strict.h): receivers only stage batches. One owner of each range is recorded durably (Own, owned())
@@ -32,8 +32,7 @@
 //   sender waits for owners.
 // - No event loses a detail on a link. A stream waits for a receiver that can store its next batch whole.
 // - A batch is cut to the credit of its receiver. Only blocks that cannot be cut may exceed it.
-// - Balancing: smooth weighted round robin over the receivers that have answered RESUME, have credit and have room in
-//   their window.
+// - Balancing: the events of one key use one connection until that fails (docs/balance.md).
 #pragma once
 
 #include <cstdint>
@@ -57,6 +56,9 @@ namespace ph::link {
 using ReceiverIndex = size_t;  // a connection, see SenderOptions::connections
 using SourceIndex = size_t;
 
+/// Longer than a reboot, or than the repair of a route in the network.
+inline constexpr Duration kLinesTimeout = 3min;
+
 /// Compression of EVENTS. automatic: while that costs little CPU time, or the link is
 /// slower than compression.
 enum class Compress : uint8_t { none, zstd, automatic };
@@ -76,9 +78,13 @@ struct SenderOptions {
   /// kept, also when a partition moves: its events go to the new owner only after the old one has acknowledged all
   /// earlier ones. A receiver that is lost for resume_timeout loses its partitions until it returns.
   std::optional<HashRule> hash;
+  /// Without a hash: batches of lines take turns over the connections, and so lose their order.
+  bool round_robin = false;
   size_t window_bytes = limits::kWindowDefault;  // maximum of unacknowledged bytes
   Duration request_timeout = limits::kRequestTimeout;
   Duration resume_timeout = limits::kResumeTimeout;
+  /// Time for which unanswered lines wait for their lost receiver. With a hash, resume_timeout applies instead.
+  Duration lines_timeout = kLinesTimeout;
   Duration probe_min = limits::kProbeMin;
   Duration probe_max = limits::kProbeMax;
   Duration probe_quick = 1s;  // maximum delay early in an outage; later a share of its duration, up to probe_max
@@ -315,7 +321,7 @@ class Sender {
 
   /// Returns the number of bytes that offer() may bring now, because they could be sent at once. 0 if no receiver is
   /// ready, the links have their maximum in flight (docs/flight.md), or the window is full. Memory stays below twice
-  /// the window: up to one more window can be parked for streams that every ready receiver holds.
+  /// the window: up to one more window can wait for a lost receiver, or in streams that all ready ones hold.
   virtual size_t room() const = 0;
   /// The same for one source. Also 0 while many of its bytes are parked because of HOLD, so that the share of other
   /// sources stays free, and while one of its streams has kSpanMax batches above its settled position.

@@ -4,7 +4,6 @@
 #include <utility>
 
 #include "codec/event/block.h"
-#include "codec/event/retained_state.h"
 #include "core/link/packed.h"
 
 namespace ph::link {
@@ -12,14 +11,12 @@ namespace {
 
 /// After a start or an outage of the network, the connections to all working receivers open within this time.
 constexpr Duration kConnectionsOpen = 2s;
-
-/// Gap markers and self-tests have no order to keep. A comparison of retained values must reach the receiver that gets
-/// the messages.
-bool is_mqtt_message(ByteView encoded) {
-  if (encoded.empty() || (encoded.front() & 15) != static_cast<int>(event::BlockKind::message)) return false;
-  const auto head = event::decode_header(encoded);
-  return head && (!head->gap || event::is_retained_state(*head));
-}
+/// A receiver that has refused lines may do so again, and each attempt delays them by resume_timeout.
+constexpr Duration kStayAfterRefusal = 10min;
+// A busy log always has lines on their way. So that it can return, it pauses for at most this time in each interval.
+constexpr Duration kReturnPause = 2s;
+constexpr Duration kReturnInterval = 1min;
+constexpr Duration kReturnPoll = 100ms;
 
 bool accepts_now(const SenderState& state, const SenderQueue& s, ReceiverIndex r) {
   return state.peers[r].state == ReceiverState::ready && s.use[r].held == nullptr;
@@ -32,19 +29,79 @@ bool works_for(const SenderState& state, const SenderQueue& s, ReceiverIndex r) 
 
 }  // namespace
 
-bool SenderAffinity::binds(const OutboundBatch& b) const {
-  return state_.peers.size() > 1 && any_block(b.packed, is_mqtt_message);
+SenderAffinity::SenderAffinity(SenderState& state, const SenderFlow& flow) : state_(state), flow_(flow) {
+  if (state.peers.size() < 2 || state.options.hash) return;
+  std::vector<Owners::Place> places;
+  places.reserve(state.options.receivers.size());
+  for (const auto& r : state.options.receivers) places.push_back({r.address, std::max<uint32_t>(1, r.weight)});
+  spare_owners_ = homes_.emplace(std::move(places), state.options.connections);
 }
 
-ReceiverIndex SenderAffinity::receiver_for(const SenderQueue& s) {
-  Choice& choice = choice_of(s);
-  if (choice.receiver == kNoReceiver) choose_first(s, choice);
-  if (choice.receiver == kNoReceiver) return kNoReceiver;
-  if (works_for(state_, s, choice.receiver))
-    choice.stuck_since.reset();
-  else
-    fail_over(s, choice);
-  return accepts_now(state_, s, choice.receiver) ? choice.receiver : kNoReceiver;
+std::optional<OrderKey> SenderAffinity::key_of(const OutboundBatch& b) const {
+  if (!homes_) return std::nullopt;
+  if (!state_.options.round_robin) return first_order_key(b.packed);
+  return has_message(b.packed) ? std::optional(kMessagesKey) : std::nullopt;
+}
+
+ReceiverIndex SenderAffinity::receiver_for(const OutboundBatch& b, OrderKey key) {
+  const ReceiverIndex r = key == kMessagesKey ? for_messages(*b.stream) : for_lines(b, key);
+  return r != kNoReceiver && accepts_now(state_, *b.stream, r) ? r : kNoReceiver;
+}
+
+/// Lines share no piece with messages, because they are resent at different times.
+std::vector<OutboundBatch> SenderAffinity::pieces_of(const OutboundBatch& b, OrderKey first_key) {
+  if (state_.options.round_robin) return {};
+  struct Cut {
+    uint64_t position;
+    size_t offset;
+  };
+  std::vector<Cut> cuts;
+  OrderKey key = first_key;
+  ReceiverIndex receiver = receiver_for(b, key);
+  size_t offset = 0;
+  for_each_block(b.packed, b.first, b.last, [&](uint64_t first, uint64_t, const Slice& block) {
+    const size_t entry = std::exchange(offset, static_cast<size_t>(block.data() - b.packed.data()) + block.size());
+    const OrderKey before = std::exchange(key, order_key(block.view()).value_or(key));
+    if (key == before) return;
+    const ReceiverIndex previous = std::exchange(receiver, receiver_for(b, key));
+    if (receiver != previous || key == kMessagesKey || before == kMessagesKey) cuts.push_back({first, entry});
+  });
+  if (cuts.empty()) return {};
+  cuts.push_back({b.last, b.packed.size()});
+  std::vector<OutboundBatch> pieces;
+  Cut from{b.first, 0};
+  uint64_t left = b.events;
+  for (const Cut& to : cuts) {
+    OutboundBatch& piece = pieces.emplace_back();
+    piece.first = from.position;
+    piece.last = to.position;
+    piece.packed = b.packed.sub(from.offset, to.offset - from.offset);
+    for_each_block(piece.packed, piece.first, piece.last, [&piece](uint64_t, uint64_t, const Slice& block) {
+      const auto head = event::decode_header(block.view());
+      if (head && !head->gap) piece.events += head->events;
+    });
+    piece.events = to.position == b.last ? left : std::min(piece.events, left);
+    left -= piece.events;
+    if (b.rejected_events > 0) piece.rejected_events = SenderWindow::refused_events(*b.stream, piece);
+    from = to;
+  }
+  return pieces;
+}
+
+void SenderAffinity::sent(const OutboundBatch& b) {
+  if (moved_.empty()) return;
+  const SenderQueue& s = *b.stream;
+  for_each_block(b.packed, b.first, b.last, [&](uint64_t, uint64_t, const Slice& block) {
+    const auto moved = moved_.find({s.source, order_key(block.view()).value_or(kMessagesKey)});
+    if (moved == moved_.end()) return;
+    moved->second.end = moved->second.stream == s.id ? std::max(moved->second.end, b.last) : b.last;
+    moved->second.stream = s.id;
+  });
+}
+
+bool SenderAffinity::has_come(Instant at) {
+  if (state_.now < at) due_ = std::min(due_, at);
+  return state_.now >= at;
 }
 
 bool SenderAffinity::take_due() {
@@ -53,29 +110,114 @@ bool SenderAffinity::take_due() {
   return true;
 }
 
-SenderAffinity::Choice& SenderAffinity::choice_of(const SenderQueue& s) {
-  if (!choices_.contains(s.id))
-    std::erase_if(choices_, [this](const auto& entry) { return !state_.streams.contains(entry.first); });
-  return choices_[s.id];
-}
+// --- failover
 
-std::vector<bool> SenderAffinity::working(const SenderQueue& s) const {
+/// Returns the connections that could take the stream instead of `failed`. A doubtful one is better than none, and only
+/// a probe can show that it has recovered.
+std::vector<bool> SenderAffinity::spares(const SenderQueue& s, ReceiverIndex failed) const {
   std::vector<bool> out(state_.peers.size());
-  for (size_t r = 0; r < out.size(); ++r) out[r] = works_for(state_, s, r);
+  for (size_t r = 0; r < out.size(); ++r) out[r] = r != failed && works_for(state_, s, r);
+  if (std::ranges::find(out, true) == out.end() && !accepts_now(state_, s, failed))
+    for (size_t r = 0; r < out.size(); ++r) out[r] = accepts_now(state_, s, r);
   return out;
 }
 
+const Owners& SenderAffinity::owners_among(const std::vector<bool>& among) {
+  if (among != spare_connections_) {
+    spare_owners_->set_present(among);
+    spare_connections_ = among;
+  }
+  return *spare_owners_;
+}
+
+/// Returns true if events of the stream should leave the receiver for a spare one. `away_max` is their wait for a lost
+/// connection. A pause of a moment moves nothing. Neither does an outage of this node's own network, after which the
+/// connections open one after the other.
+bool SenderAffinity::has_failed(SenderQueue& s, ReceiverIndex r, Duration away_max) {
+  const SenderPeer& peer = state_.peers[r];
+  std::optional<Instant>& stuck_since = s.use[r].stuck_since;
+  const bool works = works_for(state_, s, r);
+  Instant spare_since = Instant::max();
+  if (!works || (peer.in_flight.empty() && !flow_.has_credit(peer))) {
+    const std::vector<bool> others = spares(s, r);
+    for (size_t other = 0; other < others.size(); ++other)
+      if (others[other]) spare_since = std::min(spare_since, state_.peers[other].ready_since);
+  }
+  if (spare_since == Instant::max()) {
+    stuck_since.reset();
+    return false;
+  }
+  if (!stuck_since) stuck_since = state_.now;
+  Instant at = *stuck_since + (works ? state_.options.request_timeout : state_.options.resume_timeout);
+  if (peer.state != ReceiverState::ready && peer.failures > 0) {
+    const Instant opened = spare_since <= peer.away_since ? spare_since : spare_since + kConnectionsOpen;
+    at = std::min(at, std::max(peer.away_since + away_max, opened));
+  }
+  return has_come(at) && !s.use[r].probing;  // later batches would overtake the probe
+}
+
+// --- lines
+
+ReceiverIndex SenderAffinity::for_lines(const OutboundBatch& b, OrderKey key) {
+  SenderQueue& s = *b.stream;
+  const ReceiverIndex home = homes_->of(key);
+  ReceiverIndex r = home;
+  if (const auto found = moved_.find({s.source, key}); found != moved_.end()) {
+    const Moved& moved = found->second;
+    const bool may_return = state_.now >= moved.stays_until && accepts_now(state_, s, home);
+    if (may_return && has_arrived(moved)) {
+      moved_.erase(found);
+      s.use[home].stuck_since.reset();
+      return home;
+    }
+    const bool resent = moved.stream == s.id && b.first < moved.end;  // a pause would wait for this batch itself
+    if (may_return && !resent && pauses(s.source)) return kNoReceiver;
+    r = moved.receiver;
+  }
+  if (!has_failed(s, r, Duration::zero())) return r;
+  const ReceiverIndex spare = owners_among(spares(s, r)).of(key);
+  const bool refused = state_.peers[r].state == ReceiverState::ready;
+  if (spare == home)
+    moved_.erase({s.source, key});
+  else
+    moved_[{s.source, key}] = {.receiver = spare, .stays_until = refused ? state_.now + kStayAfterRefusal : state_.now};
+  return spare;
+}
+
+/// Returns true if no later line can overtake those that the present receiver has got.
+bool SenderAffinity::has_arrived(const Moved& moved) {
+  const SenderQueue* const s = state_.find(moved.stream);
+  return !s || (state_.sources[s->source].wants_far ? s->far : s->settled) >= std::min(moved.end, s->next);
+}
+
+/// Returns true while the source's keys that could return wait for their earlier lines.
+bool SenderAffinity::pauses(SourceIndex source) {
+  Instant& since = paused_at_.try_emplace(source, state_.now).first->second;
+  if (state_.now >= since + kReturnInterval) since = state_.now;
+  return !has_come(std::min(since + kReturnPause, state_.now + kReturnPoll));
+}
+
+// --- messages
+
+/// Moves the messages after resume_timeout, so a relay that only restarts keeps them in order. Earlier batches that the
+/// receiver has not answered must become pending first, or later ones would overtake them.
+ReceiverIndex SenderAffinity::for_messages(SenderQueue& s) {
+  if (!choices_.contains(s.id))
+    std::erase_if(choices_, [this](const auto& entry) { return !state_.streams.contains(entry.first); });
+  Choice& choice = choices_[s.id];
+  if (choice.receiver == kNoReceiver) choose_first(s, choice);
+  const ReceiverIndex r = choice.receiver;
+  if (r != kNoReceiver && has_failed(s, r, state_.options.resume_timeout) &&
+      (s.use[r].uncertain == 0 || state_.peers[r].loss.expired != SenderPeer::Expired::nothing))
+    choice.receiver = choose(s, spares(s, r));
+  return choice.receiver;
+}
+
 /// The streams of one sender go to the same receiver. Their ids are random, so senders spread by the weights.
-ReceiverIndex SenderAffinity::choose(const SenderQueue& s, const std::vector<bool>& among) const {
-  if (latest_ != kNoReceiver && among[latest_]) return latest_;
-  std::vector<Owners::Place> places;
-  places.reserve(state_.options.receivers.size());
-  for (const auto& r : state_.options.receivers) places.push_back({r.address, std::max<uint32_t>(1, r.weight)});
-  Owners owners(std::move(places), state_.options.connections);
-  owners.set_present(among);
-  const ReceiverIndex chosen = owners.of_salt(s.id.value);
-  PH_ASSERT(among[chosen], "an owner is one of the present connections");
-  return chosen;
+ReceiverIndex SenderAffinity::choose(const SenderQueue& s, const std::vector<bool>& among) {
+  if (latest_ == kNoReceiver || !among[latest_]) latest_ = owners_among(among).of_salt(s.id.value);
+  PH_ASSERT(among[latest_], "an owner is one of the present connections");
+  return latest_;
 }
 
 /// Continues at the receiver that has the stream's latest events from an earlier run, because it may not have passed
@@ -91,35 +233,10 @@ void SenderAffinity::choose_first(const SenderQueue& s, Choice& choice) {
     opening = opening || (!among[r] && peer.failures == 0);
   }
   if (!state_.any_ready()) return;
-  if (!choice.stuck_since) choice.stuck_since = state_.now;
-  if (opening && !has_come(*choice.stuck_since + kConnectionsOpen)) return;
+  if (!choice.waits_since) choice.waits_since = state_.now;
+  if (opening && !has_come(*choice.waits_since + kConnectionsOpen)) return;
   for (size_t r = 0; r < among.size(); ++r) among[r] = among[r] && s.use[r].highest == highest;
-  latest_ = choose(s, among);
-  choice = {.receiver = latest_, .stuck_since = std::nullopt};
-}
-
-/// Moves the messages after resume_timeout. A relay that only restarts, or pauses for a moment, keeps them in order.
-void SenderAffinity::fail_over(const SenderQueue& s, Choice& choice) {
-  const std::vector<bool> among = working(s);
-  if (std::ranges::find(among, true) == among.end()) return choice.stuck_since.reset();
-  if (!choice.stuck_since) choice.stuck_since = state_.now;
-  const SenderPeer& peer = state_.peers[choice.receiver];
-  Instant at = *choice.stuck_since + state_.options.resume_timeout;
-  if (peer.state != ReceiverState::ready)
-    at =
-        std::min(at, std::max(peer.away_since + state_.options.resume_timeout, *choice.stuck_since + kConnectionsOpen));
-  if (!has_come(at)) return;
-  // Earlier batches that the receiver has not answered must become pending first, or later ones would overtake them.
-  const ReceiverProgress& use = s.use[choice.receiver];
-  if (use.probing || (use.uncertain > 0 && !peer.expired)) return;
-  latest_ = choose(s, among);
-  choice = {.receiver = latest_, .stuck_since = std::nullopt};
-}
-
-/// Notes a time that has not come for due().
-bool SenderAffinity::has_come(Instant at) {
-  if (state_.now < at) due_ = std::min(due_, at);
-  return state_.now >= at;
+  choice.receiver = choose(s, among);
 }
 
 }  // namespace ph::link

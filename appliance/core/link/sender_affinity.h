@@ -1,28 +1,39 @@
-// SenderAffinity: keeps the MQTT messages of a stream on one connection, unless a hash chooses their receivers
-// (docs/balance.md).
+// SenderAffinity: keeps the events of one key (order_key.h) on one connection, unless a hash of their text chooses
+// their receivers (docs/balance.md).
 //
-// Two receivers pass their events on independently. If "open" went to one and "closed" to the other, a subscriber
-// could get them in either order. So the messages stay where they are until that receiver has failed. They do not
-// return when it recovers, because the present one may be a relay that still has earlier messages in its spool.
+// Two receivers pass their events on independently. If "open" went to one and "closed" to the other, a reader could get
+// them in either order. So a key stays where it is until that receiver has failed. It does not simply return when the
+// receiver recovers, because the present one may be a relay that still has earlier events in its spool. Messages never
+// return. Lines return when the earlier ones have arrived, or each failure would shift load for good.
 #pragma once
 
 #include <map>
 #include <optional>
+#include <utility>
 #include <vector>
 
+#include "core/link/order_key.h"
+#include "core/link/sender_pace.h"
 #include "core/link/sender_state.h"
 
 namespace ph::link {
 
 class SenderAffinity {
  public:
-  explicit SenderAffinity(const SenderState& state) : state_(state) {}
+  SenderAffinity(SenderState& state, const SenderFlow& flow);
 
-  /// Returns true if the batch has an MQTT message, and the sender has a choice of connections.
-  bool binds(const OutboundBatch& b) const;
-  /// Returns the connection for the stream's next messages, which is ready and does not hold the stream. Returns
-  /// kNoReceiver if they must wait: until due(), or until an input activates the stream.
-  ReceiverIndex receiver_for(const SenderQueue& s);
+  /// Returns the key that decides about the receiver of the batch; nullopt if any connection may take it.
+  std::optional<OrderKey> key_of(const OutboundBatch& b) const;
+  /// Returns the connection for a key in the first pending batch of a stream, which is ready and does not hold the
+  /// stream. Returns kNoReceiver if the key must wait: until due(), or until an input activates the stream.
+  ReceiverIndex receiver_for(const OutboundBatch& b, OrderKey key);
+  /// Cuts a batch of a spool between blocks for different receivers, and between lines and messages. Returns no pieces
+  /// if the batch can leave whole.
+  std::vector<OutboundBatch> pieces_of(const OutboundBatch& b, OrderKey first_key);
+  /// The batch has left.
+  void sent(const OutboundBatch& b);
+  /// Returns true if the time has come, and otherwise notes it for due().
+  bool has_come(Instant at);
   /// Returns the earliest time at which a waiting stream may get another receiver.
   Instant due() const { return due_; }
   /// Returns true once when due() has come. The caller then activates the streams.
@@ -31,18 +42,35 @@ class SenderAffinity {
  private:
   struct Choice {
     ReceiverIndex receiver = kNoReceiver;
-    std::optional<Instant> stuck_since;  // since then, only other receivers could have taken its messages
+    std::optional<Instant> waits_since;  // for the first connections
   };
-  Choice& choice_of(const SenderQueue& s);
-  std::vector<bool> working(const SenderQueue& s) const;
-  ReceiverIndex choose(const SenderQueue& s, const std::vector<bool>& among) const;
-  void choose_first(const SenderQueue& s, Choice& choice);
-  void fail_over(const SenderQueue& s, Choice& choice);
-  bool has_come(Instant at);
+  /// Lines that a failover has taken from their *home*, the connection that their key selects.
+  struct Moved {
+    ReceiverIndex receiver = kNoReceiver;
+    Instant stays_until{};
+    StreamId stream{};  // of the latest batch that `receiver` has got,
+    uint64_t end = 0;   // and its end
+  };
 
-  const SenderState& state_;
-  std::map<StreamId, Choice> choices_;  // of the open streams that have had messages
-  ReceiverIndex latest_ = kNoReceiver;  // chosen for any stream
+  ReceiverIndex for_messages(SenderQueue& s);
+  ReceiverIndex for_lines(const OutboundBatch& b, OrderKey key);
+  void choose_first(const SenderQueue& s, Choice& choice);
+  ReceiverIndex choose(const SenderQueue& s, const std::vector<bool>& among);
+  const Owners& owners_among(const std::vector<bool>& among);
+  std::vector<bool> spares(const SenderQueue& s, ReceiverIndex failed) const;
+  bool has_failed(SenderQueue& s, ReceiverIndex r, Duration away_max);
+  bool has_arrived(const Moved& moved);
+  bool pauses(SourceIndex source);
+
+  SenderState& state_;
+  const SenderFlow& flow_;
+  std::optional<Owners> homes_;         // only with several connections
+  std::optional<Owners> spare_owners_;  // among `spare_connections_`
+  std::vector<bool> spare_connections_;
+  std::map<StreamId, Choice> choices_;                       // of the open streams that have had messages
+  ReceiverIndex latest_ = kNoReceiver;                       // chosen for the messages of any stream
+  std::map<std::pair<SourceIndex, OrderKey>, Moved> moved_;  // at most kPartitions for each source
+  std::map<SourceIndex, Instant> paused_at_;
   Instant due_ = Instant::max();
 };
 

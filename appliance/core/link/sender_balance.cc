@@ -46,7 +46,7 @@ bool SenderDispatch::waits_for_resume(const SenderQueue& s) const {
 }
 
 void SenderDispatch::pump() {
-  size_t vain = 0;  // consecutive streams without a sent batch
+  size_t vain = 0;  // consecutive streams that have sent nothing, and wait for another turn
   while (vain <= schedule_.turns().size() && flow_.limit().open(state_.now)) {
     const uint64_t weights = flow_.working_weight();
     SenderQueue* s = schedule_.turns().next([&](ReceiverIndex r) { return flow_.has_room(state_.peers[r], weights); });
@@ -55,7 +55,11 @@ void SenderDispatch::pump() {
       schedule_.count_waiting(*s, false);
       continue;
     }
-    vain = (state_.options.hash ? pump_hashed(*s) : pump_in_turns(*s)) ? 0 : vain + 1;
+    const size_t others = schedule_.turns().size();
+    if (state_.options.hash ? pump_hashed(*s) : pump_in_turns(*s))
+      vain = 0;
+    else if (schedule_.turns().size() > others)
+      ++vain;
   }
   for (size_t r = 0; r < state_.peers.size(); ++r)
     if (state_.peers[r].state == ReceiverState::ready && !flow_.has_credit(state_.peers[r]) &&
@@ -70,13 +74,14 @@ bool SenderDispatch::pump_in_turns(SenderQueue& s) {
     schedule_.count_waiting(s, false);
     return false;
   }
-  if (affinity_.binds(b)) return pump_messages(s, b);
+  if (const auto key = affinity_.key_of(b)) return pump_keyed(s, b, *key);
   if (count_copies(s, b)) return false;  // counted() activates it again
   ReceiverIndex chosen = kNoReceiver;
   const Pick picked = pick(s, chosen);
   // durable(), RELEASE or a receiver that becomes ready activates it again
   if (picked == Pick::stream_waits) return false;
   if (picked == Pick::found) {
+    if (order_.defers(b)) return false;
     flow_.cut_to_fit(b, chosen);
     launch(b, chosen);
   }
@@ -85,8 +90,8 @@ bool SenderDispatch::pump_in_turns(SenderQueue& s) {
 }
 
 /// Returns true if the batch was sent. It waits for its own receiver even if others have room.
-bool SenderDispatch::pump_messages(SenderQueue& s, OutboundBatch& b) {
-  const ReceiverIndex r = affinity_.receiver_for(s);
+bool SenderDispatch::pump_keyed(SenderQueue& s, OutboundBatch& b, OrderKey key) {
+  const ReceiverIndex r = affinity_.receiver_for(b, key);
   if (r == kNoReceiver || s.use[r].probing) {
     schedule_.count_waiting(s, false);
     return false;
@@ -94,16 +99,24 @@ bool SenderDispatch::pump_messages(SenderQueue& s, OutboundBatch& b) {
   if (count_copies(s, b)) return false;  // counted() activates it again
   if (s.use[r].state == ReceiverProgress::State::unused) request_use(s, r);
   if (s.use[r].state != ReceiverProgress::State::durable) return false;  // durable() activates it again
+  if (order_.defers(b)) return false;
   const SenderPeer& peer = state_.peers[r];
-  const bool room = flow_.has_room(peer, 0);
-  if (room) {
-    flow_.cut_to_fit(b, r);
-    launch(b, r);
-  } else if (!flow_.has_credit(peer)) {
-    flow_.send_need(r);
+  if (!flow_.has_room(peer, flow_.working_weight())) {
+    if (!flow_.has_credit(peer)) flow_.send_need(r);
+    schedule_.await_room(s, r);
+    // The batches for a silent receiver must not keep those for the others from being pulled.
+    schedule_.count_waiting(s, !affinity_.has_come(peer.progress_at + state_.options.resume_timeout));
+    return false;
   }
+  if (std::vector<OutboundBatch> pieces = affinity_.pieces_of(b, key); !pieces.empty()) {
+    window_.replace(b, std::move(pieces));
+    SenderWindow::renumber(s, b.first);
+  }
+  flow_.cut_to_fit(b, r);
+  launch(b, r);
+  if (b.at == r) affinity_.sent(b);
   schedule_.activate(s);
-  return room;
+  return true;
 }
 
 SenderDispatch::Pick SenderDispatch::pick(SenderQueue& s, ReceiverIndex& chosen) {
@@ -226,9 +239,7 @@ void SenderDispatch::find_owners(SenderQueue& s) {
     }
     window_.replace(b, std::move(pieces));
   }
-  // Pieces have the ordinal of their original batch. Renumber them, because each can be a hole at a receiver.
-  s.next_ordinal = 0;
-  for (auto& [first, b] : s.batches) b.ordinal = s.next_ordinal++;
+  SenderWindow::renumber(s, 0);
 }
 
 /// Returns the number of receivers that may have the batch already; each one is a possible additional copy.
@@ -278,7 +289,7 @@ void SenderDispatch::launch(OutboundBatch& b, ReceiverIndex r) {
   window_.no_longer_pending(b);
   if (peer.in_flight.empty()) peer.progress_at = state_.now;
   partitions_.fence(b, r);
-  b.at = r;
+  b.at = b.sent_to = r;
   b.flight = next_flight_++;
   window_.report_found(b);
   b.sent = true;

@@ -1,5 +1,5 @@
-// SenderDispatch: sends pending batches. Streams take turns; a batch goes to the next receiver in turn that can take
-// it, or with a hash to its owner. Without a hash, batches with MQTT messages stay with one receiver.
+// SenderDispatch: sends pending batches. Streams take turns. A batch goes to the connection of its key, or with a hash
+// to its owner. Other batches go to the next receiver in turn that can take them.
 #pragma once
 
 #include <optional>
@@ -7,6 +7,7 @@
 
 #include "core/link/sender_affinity.h"
 #include "core/link/sender_hash.h"
+#include "core/link/sender_order.h"
 #include "core/link/sender_pace.h"
 #include "core/link/sender_parking.h"
 #include "core/link/sender_schedule.h"
@@ -19,18 +20,20 @@ namespace ph::link {
 class SenderDispatch {
  public:
   SenderDispatch(SenderState& state, SenderPartitions& partitions, SenderParking& parking,
-                 SenderRangeOwners& range_owners, SenderSchedule& schedule, SenderWindow& window, SenderFlow& flow)
+                 SenderRangeOwners& range_owners, SenderSchedule& schedule, SenderWindow& window, SenderFlow& flow,
+                 SenderOrder& order)
       : state_(state),
         partitions_(partitions),
         parking_(parking),
         range_owners_(range_owners),
         schedule_(schedule),
         window_(window),
-        flow_(flow) {}
+        flow_(flow),
+        order_(order) {}
 
   /// Begins the wait for the receivers that an earlier run has used.
   void await_resumes();
-  /// Ends that wait after resume_timeout, and the wait of messages for their receiver.
+  /// Ends that wait after resume_timeout, and the wait of keys for their receiver.
   void check_waits();
   /// Returns the next time at which waiting batches may be sent without an input.
   Instant dispatch_due() const;
@@ -40,7 +43,7 @@ class SenderDispatch {
   enum class Pick : uint8_t { found, stream_waits, receivers_full };
   bool waits_for_resume(const SenderQueue& s) const;
   bool pump_in_turns(SenderQueue& s);
-  bool pump_messages(SenderQueue& s, OutboundBatch& b);
+  bool pump_keyed(SenderQueue& s, OutboundBatch& b, OrderKey key);
   Pick pick(SenderQueue& s, ReceiverIndex& chosen);
   void request_use(SenderQueue& s, ReceiverIndex r);
   std::optional<ReceiverIndex> next_turn(const std::vector<ReceiverIndex>& candidates);
@@ -57,7 +60,8 @@ class SenderDispatch {
   SenderSchedule& schedule_;
   SenderWindow& window_;
   SenderFlow& flow_;
-  SenderAffinity affinity_{state_};
+  SenderOrder& order_;
+  SenderAffinity affinity_{state_, flow_};
   Instant resume_until_{};
   bool resume_over_ = false;
   uint64_t next_flight_ = 1;

@@ -118,6 +118,7 @@ void SenderFlow::on_credit(ReceiverIndex r, const Credit& credit) {
 }
 
 uint64_t SenderFlow::working_weight() const {
+  if (!state_.options.round_robin) return 0;
   uint64_t weights = 0;
   for (const SenderPeer& peer : state_.peers)
     if (peer.state == ReceiverState::ready && (peer.sent < peer.credit || !peer.in_flight.empty()))
@@ -126,7 +127,7 @@ uint64_t SenderFlow::working_weight() const {
 }
 
 /// Returns the maximum of unacknowledged bytes to the receiver. Bytes that wait for a slow link delay all later ones,
-/// so a link gets only as many as it transmits in a short time (pace.h). With several active receivers, each has at
+/// so a link gets only as many as it transmits in a short time (pace.h). With several that take turns, each has at
 /// most its weighted share of the window.
 size_t SenderFlow::flight_max(const SenderPeer& peer, uint64_t weights) const {
   const size_t share = state_.options.hash || weights == 0
@@ -154,7 +155,12 @@ size_t SenderFlow::next_batch_bytes() const {
 size_t SenderFlow::total_room() const {
   if (!state_.any_ready()) return 0;
   const size_t window = state_.options.window_bytes;
-  const size_t used = window_.charged() - std::min(parking_.parked(), window);
+  // Lines that wait for a lost receiver must leave room for newer ones.
+  size_t aside = parking_.parked();
+  for (const SenderPeer& peer : state_.peers)
+    if (peer.uncertain > 0 && peer.loss.expired != SenderPeer::Expired::all && !state_.options.hash)
+      aside += peer.loss.charge;
+  const size_t used = window_.charged() - std::min({aside, window, window_.charged()});
   // Batches that cannot be sent at once would delay the events that are pulled after them.
   size_t flight = 0, ahead = schedule_.waiting();
   const uint64_t weights = working_weight();

@@ -29,7 +29,7 @@ class SenderFlow {
   void cut_to_fit(OutboundBatch& b, ReceiverIndex r);
   void send_need(ReceiverIndex r);
   void on_credit(ReceiverIndex r, const Credit& credit);
-  /// Returns the total weight of the active receivers.
+  /// Returns the total weight of the active receivers; 0 unless they take turns, and so share the window.
   uint64_t working_weight() const;
   /// Returns true if the receiver can take a batch now.
   bool has_room(const SenderPeer& peer, uint64_t weights) const;

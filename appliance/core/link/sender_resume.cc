@@ -1,7 +1,10 @@
 #include "core/link/sender_resume.h"
 
 #include <algorithm>
+#include <ranges>
 #include <utility>
+
+#include "core/link/order_key.h"
 
 namespace ph::link {
 namespace {
@@ -102,7 +105,11 @@ void SenderConnections::on_resumed(ReceiverIndex r, const Resumed& resumed) {
   }
   peer.asked.pop_front();
   if (!peer.asked.empty()) return;
+  // After an outage of this node's own network, the keys of the other receivers wait for them only briefly.
+  if (!state_.any_ready())
+    for (SenderPeer& other : state_.peers) other.retry_at = std::min(other.retry_at, state_.now);
   peer.state = ReceiverState::ready;
+  peer.ready_since = state_.now;
   peer.retry_delay = state_.options.probe_min;
   if (state_.options.strict) range_owners_.publish_owned(r);
   parking_.look_at_all_parking();
@@ -182,8 +189,30 @@ void SenderConnections::resolve(ReceiverIndex r, SenderQueue& s) {
   for (OutboundBatch* b : free) window_.make_pending(*b);
 }
 
+/// Later messages wait behind an uncertain one, so it goes first, at the price of a possible duplicate. A batch without
+/// events has no such price.
 bool SenderConnections::may_go_elsewhere(const OutboundBatch& b) const {
-  return std::all_of(b.maybe.begin(), b.maybe.end(), [this](ReceiverIndex r) { return state_.peers[r].expired; });
+  using enum SenderPeer::Expired;
+  SenderPeer::Expired least = all;
+  for (const ReceiverIndex r : b.maybe) least = std::min(least, state_.peers[r].loss.expired);
+  return least == all || (least == messages && (b.events == 0 || has_message(b.packed)));
+}
+
+/// A receiver stores a range for each run of batches above the settled position, and only a limited number. If the
+/// unanswered lines would stop the stream for that reason, they wait no longer than messages.
+void SenderConnections::limit_span(SenderQueue& s) {
+  if (!s.stretches() || state_.options.receivers.size() < 2) return;
+  const auto is_awaited = [&](ReceiverIndex r) {
+    const SenderPeer& peer = state_.peers[r];
+    return s.use[r].uncertain > 0 && peer.loss.lines_due > peer.loss.at + state_.options.resume_timeout;
+  };
+  const auto receivers = std::views::iota(ReceiverIndex{0}, state_.peers.size());
+  if (std::ranges::none_of(receivers, is_awaited)) return;
+  window_.join_acknowledged(s);
+  const auto stays = [](const auto& entry) { return entry.second.acked || !entry.second.maybe.empty(); };
+  if (static_cast<uint64_t>(std::ranges::count_if(s.batches, stays)) < kSpanMax / 4 * 3) return;
+  for (const ReceiverIndex r : receivers)
+    if (is_awaited(r)) state_.peers[r].loss.lines_due = state_.peers[r].loss.at + state_.options.resume_timeout;
 }
 
 bool SenderConnections::is_renewed(StreamId stream) const {
@@ -283,8 +312,7 @@ Instant SenderConnections::connections_due() const {
       due = std::min(due, peer.away_since + limit);
     if (peer.overtaken_flight != 0) due = std::min(due, peer.overtaken_at + state_.options.request_timeout);
     if (!peer.in_flight.empty()) due = std::min(due, peer.pace.pause(state_.now).value_or(Instant::max()));
-    if (peer.uncertain && !peer.expired && state_.options.receivers.size() > 1 && peer.state != ReceiverState::resuming)
-      due = std::min(due, peer.lost_at + state_.options.resume_timeout);
+    due = std::min(due, expiry_due(peer));
   }
   return due;
 }
@@ -339,14 +367,18 @@ void SenderConnections::lost(ReceiverIndex r, std::string reason) {
   peer.retry_delay = peer.retry_delay * 2;
   if (state_.options.strict) lose_staged(r);
   if (!peer.in_flight.empty() && peer.uncertain == 0) {
-    peer.lost_at = state_.now;
-    peer.expired = false;
+    peer.loss.at = state_.now;
+    peer.loss.lines_due =
+        state_.now + (state_.options.hash ? state_.options.resume_timeout : state_.options.lines_timeout);
+    peer.loss.expired = SenderPeer::Expired::nothing;
+    peer.loss.charge = 0;
   }
   for (auto& [flight, b] : peer.in_flight) {
     b->at = kNoReceiver;
     b->maybe.push_back(r);
     ++b->stream->use[r].uncertain;
     ++peer.uncertain;
+    peer.loss.charge += b->charge();
   }
   peer.in_flight.clear();
   peer.in_flight_bytes = 0;
@@ -402,16 +434,23 @@ Duration SenderConnections::longest_delay(const SenderPeer& peer) const {
   return peer.failure == SenderPeer::Failure::before_hello ? most : std::clamp(outage / kProbeOutageShare, quick, most);
 }
 
-/// After resume_timeout without a response, the uncertain batches of the receiver go elsewhere. With one receiver they
-/// wait.
+/// Returns when further uncertain batches of the receiver go elsewhere. With one receiver they wait.
+Instant SenderConnections::expiry_due(const SenderPeer& peer) const {
+  if (peer.uncertain == 0 || peer.loss.expired == SenderPeer::Expired::all || state_.options.receivers.size() < 2 ||
+      peer.state == ReceiverState::resuming)
+    return Instant::max();
+  return peer.loss.expired == SenderPeer::Expired::nothing ? peer.loss.at + state_.options.resume_timeout
+                                                           : peer.loss.lines_due;
+}
+
 void SenderConnections::expire(ReceiverIndex r) {
   SenderPeer& peer = state_.peers[r];
-  if (peer.uncertain == 0 || peer.expired || state_.options.receivers.size() < 2 ||
-      peer.state == ReceiverState::resuming || state_.now < peer.lost_at + state_.options.resume_timeout)
-    return;
-  peer.expired = true;
+  if (state_.now < expiry_due(peer)) return;
+  peer.loss.expired = state_.now < peer.loss.lines_due ? SenderPeer::Expired::messages : SenderPeer::Expired::all;
   for (auto& [id, s] : state_.streams) {
     if (s.use[r].uncertain == 0) continue;
+    limit_span(s);
+    schedule_.activate(s);  // its messages may move now
     std::vector<OutboundBatch*> free;
     for (auto& [first, b] : s.batches)
       if (!b.maybe.empty() && b.at == kNoReceiver && may_go_elsewhere(b)) free.push_back(&b);

@@ -42,6 +42,8 @@ class SenderConnections {
   /// holds a stream of this sender, it has no space to publish them. That can last, so PING checks whether the receiver
   /// still runs.
   bool awaits_answer(ReceiverIndex r) const;
+  /// Lets a stream go on whose unanswered lines keep it from settling. Call it when it has got or acknowledged batches.
+  void limit_span(SenderQueue& s);
   void on_hold(ReceiverIndex r, const Hold& hold);
   void on_release(ReceiverIndex r, const Release& release);
   void set_heartbeat(ReceiverIndex r, Duration interval) { timing_[r].heartbeat = interval; }
@@ -64,6 +66,7 @@ class SenderConnections {
   void lose_staged(ReceiverIndex r);
   void forget_connection(ReceiverIndex r);
   Duration longest_delay(const SenderPeer& peer) const;
+  Instant expiry_due(const SenderPeer& peer) const;
   void expire(ReceiverIndex r);
 
   SenderState& state_;

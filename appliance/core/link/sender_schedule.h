@@ -2,6 +2,8 @@
 #pragma once
 
 #include <cstddef>
+#include <map>
+#include <set>
 
 #include "core/link/sender_hash.h"
 #include "core/link/sender_state.h"
@@ -17,6 +19,12 @@ class SenderSchedule {
   size_t waiting() const { return waiting_; }
   void activate(SenderQueue& s);
   void activate_all();
+  /// Lets the stream wait for room at this receiver alone, so that it has no turns in vain while others have room.
+  void await_room(SenderQueue& s, ReceiverIndex r);
+  /// Activates `follower` when `s` has fewer pending batches, or no taker.
+  void follow(const SenderQueue& s, StreamId follower) { followers_[s.id].insert(follower); }
+  /// Returns true if a ready receiver does not hold the stream.
+  bool has_taker(const SenderQueue& s) const;
   /// Removes a stream that ends.
   void unschedule(SenderQueue& s);
   /// Records whether the pending batches of the stream only wait for room at a receiver.
@@ -25,12 +33,14 @@ class SenderSchedule {
   void count_pending(SenderQueue& s, const OutboundBatch& b, bool pending);
 
  private:
+  void activate_followers(const SenderQueue& s);
   Turns::Receivers takers_of(const SenderQueue& s) const;
 
   SenderState& state_;
   SenderPartitions& partitions_;
   Turns turns_;  // streams with pending batches that may be sendable
   size_t waiting_ = 0;
+  std::map<StreamId, std::set<StreamId>> followers_;  // only of streams with pending batches
 };
 
 }  // namespace ph::link

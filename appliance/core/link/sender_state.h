@@ -7,7 +7,8 @@
 //   sender_schedule.h  SenderSchedule     streams that wait for a receiver
 //   sender_window.h    SenderWindow       batches: offered, covered, cut, acknowledged, settled
 //   sender_pace.h      SenderFlow         amounts: room, credit, length of batches, rate, compression
-//   sender_affinity.h  SenderAffinity     the one connection for the MQTT messages of a stream
+//   sender_order.h     SenderOrder        the order of a key across streams
+//   sender_affinity.h  SenderAffinity     the one connection of each key
 //   sender_balance.h   SenderDispatch     chooses the receiver of each pending batch, and sends it
 //   sender_resume.h    SenderConnections  connecting, RESUME, timeouts, lost and resolved batches
 //   sender.cc          SenderCore         the inputs: frames, connections, time
@@ -16,8 +17,7 @@
 //   pending     to be sent; no receiver is known to have it
 //   in flight   sent to one receiver (`at`) on its current connection
 //   uncertain   was in flight to the receivers in `maybe`, whose connections were lost, and which have not answered
-//               RESUME yet. When all of them are expired (resume_timeout), it also becomes pending and counts as
-//               rerouted
+//               RESUME yet. When its wait for all of them has expired, it also becomes pending and counts as rerouted
 //   acked       covered; it stays without its bytes until all earlier batches are acked
 //   waiting     strict: a part of it has an owner that may publish it, and that is lost or has not answered yet
 #pragma once
@@ -46,6 +46,12 @@ inline constexpr size_t kResumeStreams = 32;  // per RESUME frame, so that the r
 
 struct SenderQueue;
 
+/// The place of a batch among those of other streams (sender_order.h).
+struct BatchOrder {
+  uint64_t serial = 0;              // of its offer
+  std::optional<StreamId> after{};  // the stream that had its key before
+};
+
 struct OutboundBatch {
   SenderQueue* stream = nullptr;
   uint64_t first = 0;
@@ -55,8 +61,10 @@ struct OutboundBatch {
   Slice packed;
   size_t size = 0;       // of packed, even after that is released
   uint64_t ordinal = 0;  // in its stream
+  BatchOrder order;
   ReceiverIndex at = kNoReceiver;
-  uint64_t flight = 0;  // its key in the receiver's in_flight
+  ReceiverIndex sent_to = kNoReceiver;  // the latest `at`
+  uint64_t flight = 0;                  // its key in the receiver's in_flight
   Pace::Departure departure;
   std::vector<ReceiverIndex> maybe;
   // with a hash:
@@ -74,19 +82,20 @@ struct OutboundBatch {
 /// State of a stream at one receiver.
 struct ReceiverProgress {
   enum class State : uint8_t { unused, requested, durable } state = State::unused;
-  bool unasked = false;               // used by an earlier run, without a RESUMED yet
-  bool asked = false;                 // in a RESUME on this connection, without a response yet
-  const std::string* held = nullptr;  // reason of the hold on this connection; null: not held
-  uint32_t hold_epoch = 0;            // number of HOLDs on this connection
-  uint64_t uncertain = 0;             // batches with this receiver among `maybe`
-  uint64_t sent_below = 0;            // end of the positions that this run sent to it
-  uint64_t assigned = UINT64_MAX;     // SenderStream::assigned_at
-  uint64_t known_below = 0;           // end of the positions in its RESUMED
-  uint64_t settled_earlier = 0;       // by the earlier runs, if they used this receiver
-  uint64_t far_owed_from = 0;         // of its RESUMED
-  uint64_t highest = 0;               // of its RESUMED
-  uint32_t vain_holds = 0;            // HOLDs since it last took events of the stream
-  bool probing = false;               // a probe has no response yet
+  bool unasked = false;                // used by an earlier run, without a RESUMED yet
+  bool asked = false;                  // in a RESUME on this connection, without a response yet
+  const std::string* held = nullptr;   // reason of the hold on this connection; null: not held
+  uint32_t hold_epoch = 0;             // number of HOLDs on this connection
+  uint64_t uncertain = 0;              // batches with this receiver among `maybe`
+  uint64_t sent_below = 0;             // end of the positions that this run sent to it
+  uint64_t assigned = UINT64_MAX;      // SenderStream::assigned_at
+  uint64_t known_below = 0;            // end of the positions in its RESUMED
+  uint64_t settled_earlier = 0;        // by the earlier runs, if they used this receiver
+  uint64_t far_owed_from = 0;          // of its RESUMED
+  uint64_t highest = 0;                // of its RESUMED
+  uint32_t vain_holds = 0;             // HOLDs since it last took events of the stream
+  bool probing = false;                // a probe has no response yet
+  std::optional<Instant> stuck_since;  // since then, only other receivers could have taken its events
   /// Returns true if the receiver has released the stream and then stored nothing, so it only gets a short probe.
   bool doubtful() const { return vain_holds >= 2; }
 };
@@ -190,14 +199,20 @@ struct SenderPeer {  // Large class: the record of a receiver
   Instant retry_at{};
   Duration retry_delay{};
   Instant away_since{};  // when it was last ready, or the start time
+  Instant ready_since{};
   bool reached = false;  // the current attempt became a connection
   enum class Failure : uint8_t { unreached, before_hello, before_resumed };
   Failure failure = Failure::unreached;  // how far the last attempt has come
   uint64_t uncertain = 0;                // batches with this receiver among `maybe`
-  Instant lost_at{};
-  bool keyless = false;  // lost for so long that its partitions went to others
-  bool expired = false;  // its uncertain batches may go elsewhere
-  int64_t turn = 0;      // smooth weighted round robin
+  enum class Expired : uint8_t { nothing, messages, all };
+  struct {
+    Instant at{};
+    Instant lines_due{};                 // until then, lines wait for this receiver
+    size_t charge = 0;                   // memory of the batches
+    Expired expired = Expired::nothing;  // which of them may go elsewhere
+  } loss;                                // that has made its batches uncertain
+  bool keyless = false;                  // lost for so long that its partitions went to others
+  int64_t turn = 0;                      // smooth weighted round robin
   uint64_t connects = 0;
   uint64_t failures = 0;
   std::string last_error;

@@ -19,11 +19,7 @@ bool has(const std::string& text, const std::string& part) {
 
 /// One source and `count` ready receivers.
 struct Ready : SenderScript {
-  explicit Ready(size_t count, SenderOptions o = {}, bool far = false)
-      : SenderScript([&] {
-          o.receivers = receivers(count).receivers;
-          return std::move(o);
-        }()) {
+  explicit Ready(size_t count, SenderOptions o = {}, bool far = false) : SenderScript(receivers(count, std::move(o))) {
     sender().add_source({}, far);
     sender().start(now());
     for (size_t r = 0; r < count; ++r) ready(r);

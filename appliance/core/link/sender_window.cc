@@ -247,6 +247,7 @@ void SenderWindow::replace(OutboundBatch& b, std::vector<OutboundBatch>&& pieces
     piece.stream = &s;
     piece.size = piece.packed.size();
     piece.ordinal = whole.ordinal;
+    piece.order = whole.order;
     piece.maybe = whole.maybe;
     piece.counted = whole.counted;
     piece.sent = whole.sent;
@@ -268,6 +269,34 @@ void SenderWindow::replace(OutboundBatch& b, std::vector<OutboundBatch>&& pieces
       if (kept.owned_at != partitions_.epoch()) s.owned_at = 0;
     }
   }
+}
+
+void SenderWindow::renumber(SenderQueue& s, uint64_t from) {
+  auto it = s.batches.lower_bound(from);
+  s.next_ordinal = it == s.batches.begin() ? 0 : std::prev(it)->second.ordinal + 1;
+  for (; it != s.batches.end(); ++it) it->second.ordinal = s.next_ordinal++;
+}
+
+void SenderWindow::join_acknowledged(SenderQueue& s) {
+  OutboundBatch* before = nullptr;
+  for (auto it = s.batches.begin(); it != s.batches.end();) {
+    OutboundBatch& b = it->second;
+    if (!before || !before->acked || !b.acked || before->sent_to != b.sent_to) {
+      before = &b;
+      ++it;
+      continue;
+    }
+    before->last = b.last;
+    before->events += b.events;
+    before->rejected_events += b.rejected_events;
+    it = s.batches.erase(it);
+  }
+  renumber(s, 0);
+  if (s.stretched && !s.stretches()) {
+    s.stretched = false;
+    --state_.sources[s.source].stretched;
+  }
+  schedule_.activate(s);
 }
 
 void SenderWindow::take_back(StreamId stream, uint64_t from) {

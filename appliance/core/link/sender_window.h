@@ -37,6 +37,11 @@ class SenderWindow {
   static uint64_t refused_events(const SenderQueue& s, const OutboundBatch& b);
   /// Replaces a pending batch by pieces of it. Pieces marked as acked are covered.
   void replace(OutboundBatch& b, std::vector<OutboundBatch>&& pieces);
+  /// Numbers the batches from this position on again. Pieces have the ordinal of their original batch, but each can be
+  /// a hole at a receiver.
+  static void renumber(SenderQueue& s, uint64_t from);
+  /// Joins neighbouring batches that one connection has acknowledged, which are one range at the receivers.
+  void join_acknowledged(SenderQueue& s);
   /// Removes the pending batches from `from` on, which the source reads again later.
   void take_back(StreamId stream, uint64_t from);
   void note_reject(SenderQueue& s, const Reject& reject);

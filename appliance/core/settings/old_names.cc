@@ -1,11 +1,30 @@
-// Old names of keys: schema.cc names them with formerly().
+// Old names of keys, which schema.cc names with formerly(), and keys that no longer exist.
 #include <algorithm>
+#include <array>
 
 #include "core/settings/key.h"
 #include "core/settings/schema.h"
 
 namespace ph::settings {
 namespace {
+
+/// Stored revisions and plans may still have such a key, so it is no error.
+struct DeletedKey {
+  std::string_view table;
+  std::string_view name;
+  std::string_view behaviour;
+};
+constexpr std::string_view kOldestFirst = "the oldest lines of a category are always sent first";
+constexpr std::array kDeletedKeys{DeletedKey{"upstream", "live_ratio", kOldestFirst},
+                                  DeletedKey{"upstream", "live_share", kOldestFirst}};
+
+void remove_key(Value& table, const DeletedKey& key, Diagnostics& out) {
+  const Entry* const entry = table.find(key.name);
+  if (!entry) return;
+  out.warning(entry->place, "`" + std::string(key.name) + "` has no effect: " + std::string(key.behaviour),
+              "remove it");
+  std::erase_if(table.entries, [&](const Entry& e) { return e.key == key.name; });
+}
 
 void rename_key(Value& table, const KeyInfo& key, Diagnostics& out) {
   Entry* old = table.find(key.old.name);
@@ -31,6 +50,8 @@ void rename_keys(Value& value, std::string_view path, const TableInfo& info, Dia
   } else if (path.empty()) {
     for (const KeyInfo& key : info.keys)
       if (!key.old.name.empty()) rename_key(value, key, out);
+    for (const DeletedKey& key : kDeletedKeys)
+      if (key.table == info.path) remove_key(value, key, out);
   } else if (Entry* inner = value.find(path.substr(0, path.find('.')))) {
     path.remove_prefix(std::min(path.size(), inner->key.size() + 1));
     rename_keys(inner->value, path, info, out);

@@ -93,23 +93,25 @@ Key<Upstream> balance_key() {
   return {"balance",
           "string or table",
           "\"round_robin\", { hash = { prefix | regex | topic_level } }",
-          "How events are distributed over the receivers. round_robin: in turn by weight, and fewer "
-          "to a slow receiver. hash: by a hash of each event.",
+          "How lines are distributed over the receivers. Default: by origin and category, which keeps the order of "
+          "each log. round_robin: batches in turn, without an order, for a log that is too fast for one connection. "
+          "hash: by a hash of each event.",
           [](Upstream& row, const Value& v, const Field& f) {
             if (v.is(Value::Kind::table))
               read_hash(v, f, row.balance);
-            else
-              read_choice(v, f, {"round_robin"});
+            else if (read_choice(v, f, {"round_robin"}))
+              row.balance.by = Balance::By::round_robin;
           },
           [](const Upstream& row) {
             const Balance& b = row.balance;
+            if (b.by == Balance::By::category) return std::string();
             if (b.by == Balance::By::round_robin) return in_quotes("round_robin");
             const std::string hash = b.by == Balance::By::hash_topic_level ? "topic_level = " + std::to_string(b.level)
                                      : b.by == Balance::By::hash_prefix    ? "prefix = " + in_quotes(b.text)
                                                                            : "regex = " + in_quotes(b.text);
             return "{ hash = { " + hash + " } }";
           },
-          "",
+          "\"round_robin\"",
           false};
 }
 
@@ -183,8 +185,8 @@ std::vector<Key<Upstream>> link_keys() {
           .formerly("window"),
       rate_key(),
       integer("connections", &Upstream::connections, 1, 16,
-              "Connections to each address. With more than one, lines of a stream may arrive in a "
-              "different order. Default with protocol = \"lsd\": 4, each with one request in flight. With "
+              "Connections to each address. On a link, `balance` distributes events over them as over "
+              "addresses. Default with protocol = \"lsd\": 4, each with one request in flight. With "
               "protocol = \"http\": requests at a time. With \"s3\": uploads at a time, by default 8."),
       choice<Upstream, LinkCompress, LinkCompress>(
           "compress", &Upstream::compress,
@@ -198,10 +200,6 @@ std::vector<Key<Upstream>> link_keys() {
       flag("metered", &Upstream::metered,
            "Trade latency for fewer bytes: events of routes without a `priority` wait up to 30 s for a batch, and "
            "heartbeats, reports and requests for plans are rarer."),
-      integer("live_ratio", &Upstream::live_ratio, 0, 100,
-              "If a category has a backlog of old files: number of batches from its newest file for "
-              "each batch from older files. 0: strictly oldest first.")
-          .formerly("live_share"),
       duration("connect_timeout", &Upstream::connect_timeout, 100ms, 60s,
                "Timeout for the first connection to each address of a name. After a timeout it grows, up to 16 s. The "
                "lookup of the name has 15 s in addition."),
@@ -224,7 +222,8 @@ std::vector<Key<Failover>> failover_keys() {
   return {
       duration("resume_timeout", &Failover::resume_timeout, 100ms, std::chrono::hours(1),
                "Time to wait for a lost receiver to return before its unacknowledged events go to "
-               "another one."),
+               "another one. Default: 5 s for MQTT messages and with a hash, otherwise 3 minutes.")
+          .like("\"30s\""),
       choice<Failover, Dedup, Dedup>(
           "dedup", &Failover::dedup, {{"fast", Dedup::fast}, {"strict", Dedup::strict}},
           "fast: events that go to another receiver after resume_timeout may arrive twice, and are "

@@ -33,8 +33,8 @@ struct Address {
   bool operator==(const Address&) const = default;
 };
 struct Balance {
-  enum class By : uint8_t { round_robin, hash_prefix, hash_regex, hash_topic_level };
-  By by = By::round_robin;
+  enum class By : uint8_t { category, round_robin, hash_prefix, hash_regex, hash_topic_level };
+  By by = By::category;
   std::string text;    // delimiter or regular expression
   uint32_t level = 0;  // of the topic
   bool operator==(const Balance&) const = default;
@@ -61,7 +61,7 @@ struct ServerLogin {
 };
 /// When the events of a lost receiver of a link go to another one.
 struct Failover {
-  Duration resume_timeout = limits::kResumeTimeout;
+  std::optional<Duration> resume_timeout;  // nullopt: it depends on the kind of events
   Dedup dedup = Dedup::fast;
   std::optional<Duration> strict_give_up;  // with dedup = strict; nullopt: never
   bool operator==(const Failover&) const = default;
@@ -76,7 +76,6 @@ struct Upstream {
   uint32_t connections = 1;  // per address; parse() sets 4 for protocol lsd if the key is missing
   LinkCompress compress = LinkCompress::automatic;
   bool metered = false;
-  uint32_t live_ratio = 3;  // batches of new events for each batch of a backlog
   Duration connect_timeout = 1s;
   std::string proxy;  // URL (proxy.h); empty: none
   Duration request_timeout = limits::kRequestTimeout;

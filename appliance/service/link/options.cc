@@ -13,6 +13,7 @@ static_assert(static_cast<int>(settings::LinkCompress::automatic) == static_cast
 std::optional<link::HashRule> hash_rule(const settings::Balance& from) {
   using By = link::HashRule::By;
   switch (from.by) {
+    case settings::Balance::By::category:
     case settings::Balance::By::round_robin:
       return std::nullopt;
     case settings::Balance::By::hash_prefix:
@@ -44,13 +45,15 @@ Result<std::unique_ptr<Upstream>> open_link_output(const OutputContext& context,
       options.schedule.unbatched.insert(route.name);
   }
   options.hash = hash_rule(from.balance);
+  options.schedule.round_robin = from.balance.by == settings::Balance::By::round_robin;
   if (from.rate.bounded())
     options.rate = [schedule = from.rate](WallTime now) { return schedule.at(local_minute(now)); };
   options.window_bytes = from.window_max.value;
   options.connect_timeout = from.connect_timeout;
   options.proxy = proxy_of(from);
   options.request_timeout = from.request_timeout;
-  options.resume_timeout = from.failover.resume_timeout;
+  if (const auto timeout = from.failover.resume_timeout)
+    options.resume_timeout = options.schedule.lines_timeout = *timeout;
   port::KeyedStore& store = context.store;
   if (from.failover.dedup == settings::Dedup::strict) {
     options.range_owners = std::make_unique<RangeOwners>(from.name, store, context.committer);

@@ -384,6 +384,8 @@ Upstream::Upstream(UpstreamOptions options, port::Loop& loop, port::Network& net
   sender.connections = options_.connections;
   sender.compress = options_.compress;
   sender.hash = options_.hash;
+  sender.round_robin = options_.schedule.round_robin;
+  sender.lines_timeout = options_.schedule.lines_timeout;
   sender.window_bytes = options_.window_bytes;
   sender.request_timeout = options_.request_timeout;
   sender.resume_timeout = options_.resume_timeout;

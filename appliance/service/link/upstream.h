@@ -47,7 +47,7 @@ struct UpstreamOptions {
   std::string server_name;  // expected name in the peers' certificates; empty: the host of each address
   size_t connections = 1;   // to each address
   link::Compress compress = link::Compress::none;
-  std::optional<link::HashRule> hash;  // nullopt: in turns
+  std::optional<link::HashRule> hash;
   size_t window_bytes = limits::kWindowDefault;
   /// Returns the current limit in bytes per second over all receivers. Null or nullopt: no limit. Called every second.
   std::function<std::optional<uint64_t>(WallTime)> rate;
@@ -70,6 +70,8 @@ struct UpstreamOptions {
     bool metered = false;
     std::map<std::string, uint32_t> priorities;  // by route; missing ones are 0
     std::set<std::string> unbatched{};           // routes whose events would expire while they wait for a batch
+    bool round_robin = false;
+    Duration lines_timeout = link::kLinesTimeout;
   };
   Schedule schedule;
   const ElapsedClock* clock = nullptr;  // null: no CLOCK is sent
