@@ -230,7 +230,7 @@ CopyWatch::Decision CopyWatch::judge(const std::string& directory, const std::st
   }
   const Duration unchanged = unchanged_for(key, stat);
   if (original) waiting_[key].log = log_of(*original);
-  if (!certain && (!original || original->readable())) {
+  if (original ? original->readable() && (!certain || original->directory != directory) : !certain) {
     if (unchanged >= kGivenUp || parts_.loop.now() - waiting_[key].first_seen >= kTruncationAwaited)
       return decided(Verdict::unrelated, nullptr);
     covered = false;

@@ -105,11 +105,13 @@ bool is_tailed(const Parts& parts, const FreshFile& f) {
   return in_tree(f.directory) || (options ? options->tail : parts.options.tails());
 }
 
-/// Gives a rotation in an `olddir` the order of its log, if only one log of a tree has that name and category.
+/// Gives a rotation in an `olddir` the order of its log, if that lies above it and has its category. A log
+/// beside it is another program's, as with the 0.log of each pod.
 void join_log(const Parts& parts, const std::vector<LogName>& logs, Place& place) {
   if (!in_tree(place.directory) || logs.size() != 2 || !in_tree(logs[1].directory) ||
       logs[1].original != logs[0].original)
     return;
+  if (!place.directory.starts_with(logs[1].directory + "/")) return;
   for (const Generation* const g : parts.table->logs_named(logs[1].original, logs.size()))
     if (log_of(*g) == logs[1] && g->category == place.category) place.group = g->group;
 }
