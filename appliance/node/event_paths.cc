@@ -7,6 +7,8 @@
 #include "node/mirrored_logs.h"
 #include "node/options.h"
 #include "node/queue_decisions.h"
+#include "node/spare_handover.h"
+#include "node/spare_limits.h"
 
 namespace ph::node {
 namespace {
@@ -54,6 +56,7 @@ Result<> EventPaths::open(const std::string& queue_decisions) {
   });
   PH_TRY(open_files());
   PH_TRY(carry_out_queue_decisions(queue_decisions, settings_, routes_, ports_.files, ports_.store, *books_));
+  PH_TRY(hand_over_spare_copies(settings_, ports_.files, ports_.store));
   PH_ASSIGN(queues_, RouteQueues::open(settings_, ports_, storage_, *books_));
   PH_TRY(open_agent());
   PH_ASSIGN(interest_, Interest::open(settings_, routes_, ports_, storage_.committer()));
@@ -84,6 +87,10 @@ Result<> EventPaths::open_agent() {
   PH_ASSIGN(agent::AgentOptions options, agent_options(settings_, ports_.machine));
   options.route_of = [this](std::string_view category) { return routes_.of_category(category); };
   options.tail.admit = [this](uint64_t bytes) { return storage_.data_reserve().admit_spare(bytes); };
+  for (agent::RouteOptions& route : options.routes)
+    route.on_spare = [this] {
+      if (spare_limits_) spare_limits_->apply_soon();
+    };
   options.run.epoch = incarnation_;
   options.tail.held = &storage_.held_files();
   for (agent::RouteOptions& route : options.routes)
@@ -238,6 +245,7 @@ Result<> EventPaths::connect(const BrokerSide& broker, EventTls tls, LineInputs&
 }
 
 void EventPaths::disconnect() {
+  spare_limits_.reset();
   receiver_.reset();
   targets_ = std::make_unique<Targets>(settings_);
   statements_.reset();
@@ -250,6 +258,12 @@ Result<> EventPaths::start() {
   if (receiver_) PH_TRY(receiver_->start());
   targets_->start();
   if (agent_) agent_->start();
+  const auto may_free = [this](const std::string& target) {
+    return std::ranges::all_of(
+        targets_->links(), [&](relay::Upstream* link) { return link->name() != target || link->may_free_spares(); });
+  };
+  spare_limits_ = std::make_unique<SpareLimits>(
+      SpareLimits::Parts{settings_, ports_, storage_.data_reserve(), *queues_, agent_.get(), may_free});
   audit_->start([this] {
     for (relay::Upstream* link : targets_->links()) link->send_tallies();
   });
@@ -257,6 +271,7 @@ Result<> EventPaths::start() {
 }
 
 void EventPaths::finish() {
+  spare_limits_.reset();
   if (audit_) audit_->tick();  // the receivers get a last tally
   targets_->finish();
   if (receiver_) receiver_->stop();

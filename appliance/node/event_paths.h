@@ -31,6 +31,8 @@ class PathAudit;
 
 namespace ph::node {
 
+class SpareLimits;
+
 /// The broker, as far as the event plane uses it.
 struct BrokerSide {
   port::MessageSink* sink = nullptr;  // null: the node has no broker
@@ -116,6 +118,7 @@ class EventPaths {
   std::unique_ptr<relay::Statements> statements_;  // null: the node has no TLS
   std::unique_ptr<Targets> targets_;
   std::unique_ptr<Receiver> receiver_;
+  std::unique_ptr<SpareLimits> spare_limits_;  // from start() to finish()
 };
 
 }  // namespace ph::node

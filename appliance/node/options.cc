@@ -71,6 +71,7 @@ Result<agent::AgentOptions> agent_options(const settings::Settings& settings, co
       target.name = t.name();
       target.wants_far = r.ack == settings::Ack::far;
       target.link = is_link(settings, target.name);
+      target.spares = target.link && !target.wants_far;
     }
   }
   return options;

@@ -71,6 +71,19 @@ Result<> omit_unawaited(std::vector<spool::Orphan>& orphans, const settings::Set
   return {};
 }
 
+/// Returns LogSourceOptions::first_awaited for the records of senders. It reads the entry of a record at most once if
+/// nobody waits for it, because a relay may have millions of entries for spare copies.
+auto first_awaited_by_senders(port::KeyedStore& store, const spool::SegmentLog& log) {
+  return [&store, &log, unawaited = std::make_shared<link::RangeSet>()](uint64_t from) {
+    const uint64_t unknown = unawaited->contiguous_from(from);
+    if (unknown >= log.durable_end()) return UINT64_MAX;
+    const uint64_t found = relay::PendingFarAcks::first_awaited(store, log.name(), unknown);
+    unawaited->forget_below(log.first_sequence());
+    unawaited->add(from, std::min(found, log.durable_end()));
+    return found;
+  };
+}
+
 }  // namespace
 
 bool hashes_lines(const settings::Settings& settings, const std::string& target) {
@@ -156,6 +169,7 @@ Result<std::unique_ptr<spool::SegmentLog>> RouteQueues::open_log(const std::stri
     tally::count_appended(books, book, block);
   };
   options.directory = directory_ + "/" + name;
+  options.segment_limit = [this] { return segment_limit; };
   options.segment_bytes = std::min(options.segment_bytes, ports_.machine.segment_bytes);
   return spool::SegmentLog::open(std::move(options), ports_.files, ports_.store, ports_.loop.random());
 }
@@ -193,11 +207,17 @@ Result<std::unique_ptr<spool::ParkingSource>> RouteQueues::open_source(spool::Lo
   if (options.link || std::ranges::count(settings_.upstreams, options.target, &settings::Upstream::name) == 0)
     options.committer = &storage_.committer();
   const auto route = std::ranges::find(settings_.routes, options.route, &settings::Route::name);
-  if (route != settings_.routes.end() && route->ack == settings::Ack::far)
+  options.spares = route == settings_.routes.end() || route->ack != settings::Ack::far;
+  options.wants_far = options.wants_far || options.link;
+  options.relays = has_link_;
+  options.on_spare = [this] { on_spare(); };
+  if (!options.spares)
     options.first_awaited = [](uint64_t from) { return from; };
   else if (has_link_)
-    options.first_awaited = [&store = ports_.store, &log](uint64_t from) {
-      return relay::PendingFarAcks::first_awaited(store, log.name(), from);
+    options.first_awaited = first_awaited_by_senders(ports_.store, log);
+  if (has_link_)
+    options.on_lost = [&store = ports_.store, &log](uint64_t first, uint64_t last) {
+      return relay::PendingFarAcks::withhold(store, log.name(), {first, last});
     };
   PH_ASSIGN(auto source, spool::ParkingSource::open(options, parking_context(options, log, retention)));
   for (const auto& parked : source->queues().all()) known_[parked.name] = {options.target};
@@ -283,6 +303,7 @@ Result<> RouteQueues::open_moved() {
     PH_ASSIGN(const bool empty, spool::drained(ports_.store, e.name));
     if (empty) {
       PH_TRY(spool::remove_log(ports_.files, ports_.store, e.name, directory_ + "/" + e.name));
+      PH_TRY(relay::PendingFarAcks::forget(ports_.store, e.name));
       continue;
     }
     RouteQueue& moved = moved_.emplace_back();

@@ -80,6 +80,11 @@ class RouteQueues {
   /// for the known ones, and whenever further ones are.
   void on_far(const std::function<void(const std::string& log, link::Range records)>& reached) const;
 
+  /// Runs when a log has got further spare copies.
+  std::function<void()> on_spare = [] {};
+  /// Lowers the size of new segments, because spare copies are freed by whole segments.
+  uint64_t segment_limit = UINT64_MAX;
+
  private:
   Result<> open_route(const settings::Route& route);
   Result<> open_retry(const std::string& route, const std::string& target, bool wants_far);

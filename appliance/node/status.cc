@@ -11,9 +11,10 @@
 namespace ph::node {
 namespace {
 
-admin::SpoolRow spool_row(const spool::SegmentLog& log) {
+admin::SpoolRow spool_row(const spool::SegmentLog& log, const spool::LogRetention& retention) {
   admin::SpoolRow row{log.name(), {}};
   admin::append(row.numbers, log.stats());
+  admin::append(row.numbers, retention.spare());
   return row;
 }
 
@@ -69,14 +70,14 @@ void fill_upstreams(const Assembly& assembly, admin::Status& s) {
 void fill_spools(const Assembly& assembly, admin::Status& s) {
   const RouteQueues& queues = assembly.events().queues();
   for (const RouteQueue& queue : queues.routes()) {
-    if (queue.log) s.spool.push_back(spool_row(*queue.log));
+    if (queue.log) s.spool.push_back(spool_row(*queue.log, *queue.retention));
   }
-  const auto add_log = [&s](const spool::SegmentLog& log) {
-    if (log.stats().segments > 0) s.spool.push_back(spool_row(log));
+  const auto add_log = [&s](const auto& queue) {
+    if (queue.log->stats().segments > 0) s.spool.push_back(spool_row(*queue.log, *queue.retention));
   };
   for (const auto* logs : {&queues.retries(), &queues.received()})
-    for (const RetryQueue& q : *logs) add_log(*q.log);
-  for (const RouteQueue& moved : queues.moved()) add_log(*moved.log);
+    for (const RetryQueue& q : *logs) add_log(q);
+  for (const RouteQueue& moved : queues.moved()) add_log(moved);
   std::map<std::string, uint64_t> refused;  // events by route, including those that were refused again
   for (const admin::RouteRow& row : s.routes)
     if (row.counters.dead_lettered > 0) refused[row.route] += row.counters.dead_lettered;
@@ -115,6 +116,7 @@ void fill_services(const Assembly& assembly, admin::Status& s) {
     const agent::SkippedFiles skipped = agent->skipped();
     admin::append(s.agent->numbers, skipped);
     admin::append(s.agent->numbers, agent->tail_stats());
+    admin::append(s.agent->numbers, agent->spare_files());
     for (const auto& f : skipped.first) s.agent->skipped_files.push_back({f.path, f.reason});
   }
   if (const Receiver* receiver = events.receiver())

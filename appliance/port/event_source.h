@@ -145,7 +145,11 @@ class EventSource {
 
   virtual const std::string& route() const = 0;
   virtual const std::string& target() const = 0;
-  virtual bool wants_far() const = 0;  // the route has ack = "far"
+  /// Returns true if the source needs far_advanced(): for ack = "far", for its senders, or for its spare copies.
+  virtual bool wants_far() const = 0;
+  /// Returns true if somebody with ack = "far" waits for an event that has not reached the end of its path. Otherwise a
+  /// far acknowledgement only frees spare copies, and may be late.
+  virtual bool awaits_far() const { return wants_far(); }
 
   /// Returns the streams with events that are, or may be, not settled. Call it once at start, before next().
   virtual std::vector<OpenStream> open_streams() = 0;

@@ -13,6 +13,13 @@ def deliver(edge, count):
     wait_until(lambda: edge.total("delivered") == before + count, 30, edge.status)
 
 
+def delete_spare_copies(edge):
+    """Deletes the delivered source files, so that the edge cannot repair the loss of a relay."""
+    for path in edge.source_dir.glob("*/*"):
+        path.unlink(missing_ok=True)
+    wait_until(lambda: edge.status()["agent"]["files"] == 0, 30, edge.status)
+
+
 def wipe(node):
     node.kill()
     for name in ("data", "events"):

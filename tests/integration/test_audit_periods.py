@@ -8,7 +8,7 @@ from harness import readers
 from harness.appending import alarms, wait_total
 from harness.deployment_audit import audit
 from harness.http_hook import Hook
-from harness.path_audit import deliver, has_row, wipe
+from harness.path_audit import delete_spare_copies, deliver, has_row, wipe
 from harness.reloads import changed, reload
 from harness.waiting import holds_for, wait_until
 from harness.writers import append
@@ -32,6 +32,7 @@ def path(net, **keys):
 def lose(edge, relay, dc, count):
     dc.stop()
     deliver(edge, count)
+    delete_spare_copies(edge)
     wipe(relay)
     dc.start()
 
@@ -90,6 +91,7 @@ def test_a_datacenter_that_a_wiped_relay_has_never_reached_misses_its_events(net
     edge = net.edge("edge", [relay], agent={"rotate_age": "1h"}).start()
     deliver(edge, 100)
     has_row([dc], state="complete", arrived=100)
+    delete_spare_copies(edge)
     wipe(relay)
     second.start()
     deliver(edge, 5)
@@ -119,6 +121,7 @@ def test_an_operator_closes_a_period_as_unverified(net, change, request):
     if change == "bypassed relay":
         dc.stop()
         deliver(edge, 100)
+        delete_spare_copies(edge)
         relay.kill()
         relay = net.relay("other", [dc.start()]).start()
         reload(edge, changed(edge.tables, {"upstream": {"addresses": [relay.link]}}))
@@ -163,6 +166,7 @@ def test_the_interval_of_a_loss_selects_the_events_in_another_datacenter(net):
     holds_for(lambda: edge.route("all", "relay")["delivered"] == 0, 2)
     relay.start()
     wait_total(edge, "delivered", 1000)
+    delete_spare_copies(edge)
     wipe(relay)
     row = has_row([dc.start()], missing=500)
     assert datetime.datetime.fromisoformat(row["missing_from"]) < stored

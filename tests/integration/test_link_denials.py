@@ -6,6 +6,7 @@ import threading
 
 import pytest
 from harness import readers, senders, writers
+from harness.path_audit import delete_spare_copies
 from harness.shops import RELAY, Shops, grant
 from harness.waiting import holds_for, wait_until
 
@@ -79,14 +80,16 @@ def test_source_files_of_the_category_wait(shops):
     assert edge.total("dead_lettered") == 0
 
 
-def test_the_edge_keeps_what_a_relay_has_parked(shops):
+@pytest.mark.parametrize("ack", ["local", "far"])
+def test_the_edge_keeps_what_a_relay_has_parked(shops, ack):
     far = receiver(shops, {**RELAY, "categories": TYPO})
     relay = shops.relay(far)
-    edge = edge_of(shops, relay, ack="far")
+    edge = edge_of(shops, relay, ack=ack)
     post(edge, 0, 100)
     expect(far, "clicks", 100)
     expect_denial(relay)
-    holds_for(lambda: edge.route("all")["awaiting_far"] or not edge.route("all")["delivered"], 3, "the edge keeps its events")
+    holds_for(lambda: edge.route("all")["awaiting_far"] or ack == "local" or not edge.route("all")["delivered"], 3,
+              "the edge keeps its events")
     rows = wait_until(lambda: far.request("GET", "/audit/path").document["data"], 30)
     assert not any(row["missing"] for row in rows), rows
     relay.kill()
@@ -102,9 +105,10 @@ def test_the_audit_finds_the_loss_of_events_that_were_denied(shops):
     far = receiver(shops, {**RELAY, "categories": TYPO})
     relay = shops.relay(far)
     edge = edge_of(shops, relay)
-    post(edge, 0, 7)
+    writers.append(edge.source_dir / "orders/a.log", b"order\n" * 7)
     expect_denial(relay)
     wait_until(edge.idle, 30, edge.status)  # it would send unacknowledged events again
+    delete_spare_copies(edge)
     relay.kill()
     shutil.rmtree(relay.tables["node"]["data_dir"])
     relay.start()

@@ -8,7 +8,7 @@ from harness import levels, previous, senders
 from harness.appending import alarms, append, text_of, wait_lines
 from harness.event_shapes import (ENVELOPES, LOOKALIKES, PAYLOADS, TEXTS, TRACES, check_plain, check_record, documents,
                                   otlp_server, otlp_to, send_record)
-from harness.path_audit import deliver, has_row, wipe
+from harness.path_audit import delete_spare_copies, deliver, has_row, wipe
 from harness.previous import switch
 from harness.tailed_site import Site
 from harness.waiting import holds_for
@@ -77,6 +77,7 @@ def test_the_path_audit_is_exact_with_an_old_node_and_after_its_upgrade(net, pro
     has_row([dc], taken=55, arrived=55, missing=0, state="complete")
     dc.stop()
     deliver(edge, 7)
+    delete_spare_copies(edge)
     wipe(relay)
     dc.start()
     has_row([dc], missing=7)

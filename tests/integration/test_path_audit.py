@@ -11,7 +11,7 @@ from harness.appending import alarms
 from harness.cluster_admin import add_receivers
 from harness.deployment_audit import audit
 from harness.node import UnixConnection
-from harness.path_audit import deliver, has_row, wipe
+from harness.path_audit import delete_spare_copies, deliver, has_row, wipe
 from harness.relayed import wait_rows
 from harness.reloads import changed, reload
 from harness.pki import Pki
@@ -42,6 +42,7 @@ def test_the_events_of_a_wiped_relay_are_missing_until_an_operator_resolves_them
     dc.stop()
     began = datetime.datetime.now(datetime.timezone.utc)
     deliver(edge, 30)
+    delete_spare_copies(edge)
     wipe(relay)
     dc.start()
     row = has_row([dc], state="missing", origin="shop-17", taken=130, arrived=100, missing=30, on_the_way=0)
@@ -61,6 +62,7 @@ def test_the_events_of_a_wiped_relay_are_missing_until_an_operator_resolves_them
     assert "events_missing" not in alarms(dc.start())
     dc.stop()
     deliver(edge, 1)
+    delete_spare_copies(edge)
     wipe(relay)
     dc.start()
     has_row([dc], missing=1, resolved=30, arrived=len(readers.lines(dc.events_dir, "orders")))
@@ -154,6 +156,7 @@ def test_each_member_answers_for_its_cluster_and_the_alarm_needs_no_command(net,
         has_row([member], state="complete", arrived=edge.total("delivered"))
     reload(relay, changed(relay.tables, {"upstream": {"addresses": [f"127.0.0.1:{net.ports.take()}"]}}))
     deliver(edge, 9)
+    delete_spare_copies(edge)
     relay.write_config()
     wipe(relay)
     for member in members:

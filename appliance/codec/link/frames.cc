@@ -13,7 +13,7 @@
 //              then, unless all are empty, for each of these streams: checkpoint, list of span owed
 //   5 EVENTS   u64 stream, settled, far, hold_epoch, first, length (> 0), events, u8 codec, u8 flags, u64 attempt (if
 //              bit 1 of flags), checkpoint (if bit 2), sized packed
-//              flags: bit 0 wants_far, bit 1 attempt, bit 2 checkpoint; others 0, a reader ignores them
+//              flags: bit 0 wants_far, bit 1 attempt, bit 2 checkpoint, bit 3 spare; others 0, a reader ignores them
 //   6 ACK      u64 stream, list of span accepted, list of span far, duplicates, list of reject, list of u64 staged
 //   7 CREDIT   bytes
 //   8 HOLD     u64 stream, sized reason
@@ -64,6 +64,7 @@ constexpr size_t kTextMax = UINT16_MAX;
 constexpr char kWantsFar = 1;
 constexpr char kAttempt = 2;
 constexpr char kCheckpoint = 4;
+constexpr char kSpare = 8;
 constexpr char kReset = 1;
 constexpr char kMore = 2;
 
@@ -204,7 +205,7 @@ Type put(std::string& out, const Events& f) {
   put_varint(out, f.events);
   out.push_back(static_cast<char>(f.codec));
   out.push_back(static_cast<char>((f.wants_far ? kWantsFar : 0) | (f.attempt ? kAttempt : 0) |
-                                  (f.checkpoint.end ? kCheckpoint : 0)));
+                                  (f.checkpoint.end ? kCheckpoint : 0) | (f.spare ? kSpare : 0)));
   if (f.attempt) put_fixed(out, f.attempt);
   if (f.checkpoint.end) put_checkpoint(out, f.checkpoint);
   put_varint(out, f.packed.size());
@@ -480,6 +481,7 @@ void get(Reader& r, Events& f, bool& good) {
   f.codec = r.fixed<uint8_t>();
   const char flags = r.fixed<char>();
   f.wants_far = flags & kWantsFar;
+  f.spare = flags & kSpare;
   if (flags & kAttempt) {
     f.attempt = r.fixed<uint64_t>();
     if (f.attempt == 0) good = false;

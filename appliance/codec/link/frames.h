@@ -159,13 +159,16 @@ struct Events {
   uint64_t last = 0;
   uint64_t events = 0;
   uint8_t codec = 0;       // 0 none, 1 zstd (feature bit 0)
-  bool wants_far = false;  // the source has ack = "far": send ACK.far
+  bool wants_far = false;  // send ACK.far
   Slice packed;            // as port::Batch::packed
   // Lower positions are durable at the end of the path, as far as the sender has been informed, including events that
   // went to other receivers. The receiver marks them as far, which keeps its set of far ranges small.
   uint64_t far = 0;
   uint64_t attempt = 0;     // not 0: stage the batch under this number, which the sender uses once per stream
   Checkpoint checkpoint{};  // the latest one of the stream; it may lie behind this frame
+  // With `wants_far`: nobody waits for ACK.far of this or an earlier position, which only frees spare copies. Release
+  // 0.4.0 ignores it, and treats the events as with ack = "far".
+  bool spare = false;
 };
 struct Ack {
   StreamId stream;

@@ -184,6 +184,11 @@ class Streams : public ReceiverStreams {
     return use != peers_.end() && use->second.far_ranges >= far_ranges_max_;
   }
 
+  bool far_crowded(const std::string& peer) const override {
+    const auto use = peers_.find(peer);
+    return use != peers_.end() && use->second.far_ranges >= far_ranges_max_ / 2;
+  }
+
   std::optional<std::vector<Range>> admit(const StreamKey& key, uint64_t settled, uint64_t first,
                                           uint64_t last) override {
     if (!open_for({}, key)) return std::nullopt;

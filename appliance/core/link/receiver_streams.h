@@ -55,6 +55,9 @@ class ReceiverStreams {
   /// Returns true if the streams of the peer have the maximum number of far ranges. The caller then refuses events with
   /// ack = "far". Events that were accepted before can still add ranges, and any number of them can be stored.
   virtual bool far_full(const std::string& peer) const = 0;
+  /// Returns true from half of that maximum on. The caller then ends the path of events that need their far
+  /// acknowledgement only for spare copies, so that these never cause a refusal.
+  virtual bool far_crowded(const std::string& peer) const = 0;
 
   /// Returns the parts of [first, last) that are new (not settled, accepted or admitted) and marks them as admitted.
   /// `settled`, from the EVENTS frame, is stored with the next commit. Returns nullopt if there are too many holes

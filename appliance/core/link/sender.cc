@@ -256,6 +256,7 @@ void SenderCore::offer(SourceIndex source, SenderBatch batch, Instant now) {
   PH_ASSERT(s->source == source, "a stream belongs to one source");
   PH_ASSERT(batch.first == s->next && batch.first < batch.last, "batches of a stream follow each other");
   s->next = batch.last;
+  state_.sources[source].spare = batch.spare;
   flow_.offered(source, batch.packed.size());
   if (batch.fingerprint != 0) s->checkpoint = {batch.last, batch.fingerprint};
   const uint64_t first = batch.first;
@@ -283,6 +284,8 @@ std::map<StreamId, FarWait> SenderCore::far_waits() const {
     if (!state_.sources[s.source].wants_far || s.far >= s.settled) continue;
     FarWait& wait = out[id];
     wait.source = s.source;
+    for (const ReceiverProgress& use : s.use)
+      wait.given_below.push_back(std::max({use.sent_below, use.known_below, use.unasked ? s.assigned : 0}));
     for (const Range& r : s.far_ranges.acked.missing(s.far, s.settled)) wait.positions.add(r.first, r.last);
   }
   return out;

@@ -111,6 +111,7 @@ struct SenderBatch {
   uint64_t events = 0;
   Slice packed;
   uint32_t fingerprint = 0;
+  bool spare = false;  // Events::spare for all further frames of its source
 };
 /// Positions that only one receiver may publish, as recorded by Own.
 struct SenderOwned {
@@ -278,6 +279,7 @@ inline constexpr size_t kAwayStreamsShown = 3;
 struct FarWait {
   SourceIndex source = 0;
   RangeSet positions;
+  std::vector<uint64_t> given_below{};  // by connection: the end of the positions that it may have got
 };
 
 class Sender {

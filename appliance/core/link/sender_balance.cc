@@ -309,7 +309,8 @@ void SenderDispatch::launch(OutboundBatch& b, ReceiverIndex r) {
                                          .packed = std::move(packed),
                                          .far = state_.sources[s.source].wants_far ? s.far : 0,
                                          .attempt = range_owners_.attempt_of(b),
-                                         .checkpoint = s.checkpoint});
+                                         .checkpoint = s.checkpoint,
+                                         .spare = state_.sources[s.source].spare});
   state_.effects.emplace_back(effect::Send{r, std::move(frame)});
 }
 

@@ -220,6 +220,7 @@ struct SenderPeer {  // Large class: the record of a receiver
 
 struct SenderSource {
   bool wants_far = false;
+  bool spare = false;
   uint32_t priority = 0;
   size_t lead = 0;  // bytes offered while the other sources had no room, less those of lower priorities sent since
   size_t parked = 0;

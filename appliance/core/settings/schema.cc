@@ -401,7 +401,7 @@ const Table<Route>& route_table() {
               "ack", &Route::ack, {{"local", Ack::local}, {"far", Ack::far}},
               "When a source file or PUBLISH is released. local: when the next node (for MQTT: this "
               "node) has the events on disk. far: when the last node on the path to every target has "
-              "them on disk."),
+              "them on disk. With local, a spare copy stays until then as long as there is space."),
           integer("priority", &Route::priority, 0, 9,
                   "On a link to another node, routes with a higher priority are sent first. The others keep a share. "
                   "Above 0, events never wait for a batch of `upstream.metered`."),

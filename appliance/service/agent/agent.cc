@@ -73,6 +73,12 @@ class AgentImpl : public Agent {
   void store_cursors(port::Task done) override;
   AgentStats stats() const override;
   size_t tracked_files() const override { return table_.size(); }
+  SpareFiles spare_files() const override { return retirement_.spare_files(); }
+  size_t spare_files_max() const override {
+    const size_t others = table_.size() - retirement_.spare_files().spare_files;
+    return (parts_.options.files_max - std::min(parts_.options.files_max, others)) / 2;
+  }
+  void free_spare() override { retirement_.free_spare(); }
   TailStats tail_stats() const override {
     TailStats out = parts_.tail_stats;
     out.tail_copy_bytes = copy_files_.bytes();
@@ -321,6 +327,7 @@ AgentStats AgentImpl::stats() const {
           {g.readable() ? parts_.path(g) : copy_files_.pattern(g.id),
            g.retirement.staying.empty() ? "its last line waits for a newline" : g.retirement.staying});
   });
+  out.rotated_waiting -= std::min(out.rotated_waiting, retirement_.spare_files().spare_files);
   return out;
 }
 

@@ -55,6 +55,7 @@ struct TargetOptions {
   bool wants_far = false;       // deleted only when durable at the end of its way
   tally::Book* book = nullptr;  // of the path audit; unless the target is a link, only for discarded events
   bool link = true;             // its receivers can be asked whether they still have events
+  bool spares = false;          // without `wants_far`: delivered files stay until then too, but only as spare copies
 };
 struct RouteOptions {
   std::string name;
@@ -63,6 +64,7 @@ struct RouteOptions {
   std::string node_name{};  // not empty: the blocks have origin details
   std::string time_key{};
   std::vector<std::string> categories{};  // its patterns; empty for the default route
+  std::function<void()> on_spare{};       // runs when a file has become a spare copy; may be null
 };
 
 /// How a category's files are read.
@@ -86,6 +88,20 @@ struct TailOptions {
   size_t descriptors_max = 0;  // for tailed files; at least AgentOptions::descriptors_max
   HeldFiles* held = nullptr;   // outlives the agents of a process
 };
+
+/// The delivered source files that stay only because their lines have not reached the end of their path.
+struct SpareFiles {
+  uint64_t spare_files = 0, spare_bytes = 0, spare_freed_files = 0;
+
+  using Self = SpareFiles;
+  static constexpr Metric<Self> kMetrics[] = {
+      PH_METRIC(spare_files, {"agent_spare_files", "Delivered source files that are kept until the far end has them."}),
+      PH_METRIC(spare_bytes, {"agent_spare_bytes", "Size of these spare copies."}),
+      PH_METRIC(spare_freed_files,
+                {"agent_spare_freed_files_total", "Spare copies that were given up for lack of space."}),
+  };
+};
+static_assert(all_declared<SpareFiles>());
 
 /// The present run of the node.
 struct RunOptions {
@@ -278,6 +294,11 @@ class Agent {
   virtual AgentStats stats() const = 0;
   /// Returns stats().generations without a visit to each file.
   virtual size_t tracked_files() const = 0;
+  virtual SpareFiles spare_files() const = 0;
+  /// Returns the number of spare copies that the limit of tracked files permits.
+  virtual size_t spare_files_max() const = 0;
+  /// Gives up the oldest spare copy, and deletes it soon. Requires that there is one.
+  virtual void free_spare() = 0;
   virtual TailStats tail_stats() const = 0;
   virtual SkippedFiles skipped() const = 0;
   virtual std::vector<AgentAlarm> alarms() const = 0;

@@ -34,7 +34,7 @@ void ask_for_more(Parts& parts, const CursorStreams& streams, Cursor& c) {
 }
 
 /// Takes the cursor behind a hole of its file. The positions of the hole are never sent, however many there are: a new
-/// stream begins behind it. False: lines before the hole are not settled yet, and settle() continues.
+/// stream begins behind it. False: lines before the hole are not settled yet, and advanced() continues.
 bool pass_hole(Parts& parts, const CursorStreams& streams, OrderingGroups& groups, Cursor& c, uint64_t end) {
   c.at_hole = c.settled != c.read;
   if (c.at_hole) return false;
@@ -70,7 +70,7 @@ AgentSource::AgentSource(Parts& parts, std::string route, TargetOptions target, 
       route_(std::move(route)),
       target_(std::move(target)),
       counted_(counters),
-      streams_(target_.wants_far),
+      streams_(target_.wants_far || target_.spares),
       waiting_(parts, *this, streams_),
       counts_(parts, target_, streams_, waiting_),
       letters_(parts,
@@ -218,7 +218,10 @@ void AgentSource::persist_now(port::Task durable) {
   letters_.when_written([this, t = std::move(durable)]() mutable { parts_.ledger->when_durable(std::move(t)); });
 }
 
-void AgentSource::settle(Cursor& c, uint64_t settled, uint64_t events, uint64_t duplicates) {
+void AgentSource::advanced(StreamId stream, uint64_t settled, uint64_t events, uint64_t duplicates) {
+  Cursor* const cursor = streams_.find(stream);
+  if (!cursor) return;
+  Cursor& c = *cursor;
   if (settled > c.read) {
     log_error("settled_beyond_read", {{"target", target_.name}, {"settled", settled}, {"read", c.read}});
     settled = c.read;
@@ -269,17 +272,13 @@ std::vector<port::OpenStream> AgentSource::open_streams() {
   return streams_.open();
 }
 
-void AgentSource::advanced(StreamId stream, uint64_t settled, uint64_t events, uint64_t duplicates) {
-  if (Cursor* c = streams_.find(stream)) settle(*c, settled, events, duplicates);
-}
-
 port::WriteBatch AgentSource::advance_entries(StreamId stream, uint64_t settled, uint64_t events) {
   port::WriteBatch entries;
   Cursor* c = streams_.find(stream);
   if (!c) return entries;
   commits_itself = true;
   c->record.known = true;
-  settle(*c, settled, events, 0);
+  advanced(stream, settled, events, 0);
   c->far = c->streams.far_own = c->settled;  // a sink of this node is the end of the way
   Generation& g = *c->generation;
   if (wants_far()) parts_.retirement->consider(g);
@@ -435,7 +434,7 @@ port::TargetCounters AgentSource::counters() const {
   out.queued_bytes = waiting.queued_bytes;
   out.unread_bytes = waiting.unread_bytes;
   out.oldest_unacked = waiting.oldest;
-  if (wants_far()) streams_.each([&](const Cursor& c) { out.awaiting_far += delivery_of(c).keeps_settled() ? 1 : 0; });
+  if (awaits_far()) streams_.each([&](const Cursor& c) { out.awaiting_far += delivery_of(c).keeps_settled() ? 1 : 0; });
   return out;
 }
 

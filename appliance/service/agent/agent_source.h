@@ -33,7 +33,8 @@ class AgentSource : public port::EventSource {
 
   const std::string& route() const override { return route_; }
   const std::string& target() const override { return target_.name; }
-  bool wants_far() const override { return target_.wants_far; }
+  bool wants_far() const override { return target_.wants_far || target_.spares; }
+  bool awaits_far() const override { return target_.wants_far; }
   std::vector<port::OpenStream> open_streams() override;
   port::Pulled next(size_t bytes_max) override;
   void on_ready(port::Task ready) override { on_ready_ = std::move(ready); }
@@ -89,7 +90,6 @@ class AgentSource : public port::EventSource {
  private:
   friend class Ledger;  // stores counts_ with the cursors, and tells waiting_ of their changes
   port::Batch hand_out(Cursor& c, SourceReader::Read read);
-  void settle(Cursor& c, uint64_t settled, uint64_t events, uint64_t duplicates);
 
   Parts& parts_;
   std::string route_;
@@ -111,14 +111,29 @@ class AgentSource : public port::EventSource {
 };
 
 inline Delivery delivery_of(const Cursor& c) {
-  return {c.settled, c.far, c.source->wants_far()};
+  return {c.settled, c.far, c.source->awaits_far()};
 }
-/// Returns the first position that any target may still read, also one that its route has lost.
+/// Returns the first position that is sent again if a relay loses it, and the file still has it.
+inline uint64_t first_resendable(const Cursor& c) {
+  return Delivery{c.settled, c.far, c.source->wants_far()}.first_needed();
+}
+/// Returns the first position that the node must keep for any target, also for one that its route has lost.
 inline uint64_t first_needed(const Generation& g) {
   uint64_t first = UINT64_MAX;
   for (const auto& c : g.cursors) first = std::min(first, delivery_of(*c).first_needed());
   for (const FormerTarget& former : g.former) first = std::min(first, former.settled);
   return first;
+}
+/// Returns the first position that any target may still read. From there on, lines keep their ids and times.
+inline uint64_t first_readable(const Generation& g) {
+  uint64_t first = first_needed(g);
+  for (const auto& c : g.cursors) first = std::min(first, first_resendable(*c));
+  return first;
+}
+/// Returns true if settled lines of the file have not reached the end of their path, and were not given up.
+inline bool may_resend(const Generation& g) {
+  return !g.retirement.spare_freed &&
+         std::ranges::any_of(g.cursors, [](const auto& c) { return first_resendable(*c) < c->settled; });
 }
 /// Returns true if settled lines of the file wait for a far acknowledgement.
 inline bool awaits_far(const Generation& g) {

@@ -32,7 +32,12 @@ std::optional<port::Batch> AgentSource::read_again(StreamId stream, uint64_t fro
   if (!c || until <= c->far) return port::Batch{stream, from, until};
   Generation& g = *c->generation;
   if (!parts_.running || (g.readable() && !g.seen.verified)) return std::nullopt;
+  // A tailed log gets no copy for its delivered lines. The relay may have passed them on, so they count as no loss.
+  if (!awaits_far() && (!g.readable() || g.seen.unreadable) && g.tail.copied.exists())
+    if (const uint64_t copied = g.tail.copied.parts.front().first; from < copied)
+      return g.readable() ? std::nullopt : std::optional(port::Batch{stream, from, std::min(copied, until)});
   if (from >= (g.readable() ? g.size : g.tail.copied.end())) {
+    if (!awaits_far()) return port::Batch{stream, from, until};
     log_error("lost_lines_not_resent", {{"target", target_.name}, {"path", parts_.path(g)}, {"bytes", until - from}});
     if (!g.readable()) count({.dropped_bytes = until - std::max(from, c->far)}, nullptr);
     return port::Batch{stream, from, until};

@@ -26,7 +26,7 @@ std::string arrivals_key(StreamId id, uint64_t page) {
 
 bool times_needed(const Generation& g) {
   return !g.retirement.forgetting &&
-         first_needed(g) <
+         first_readable(g) <
              (g.readable() ? g.arrivals.times.end() : std::min(g.arrivals.times.end(), g.tail.copied.end()));
 }
 
@@ -73,7 +73,7 @@ void Arrivals::note(Generation& g, bool found) {
   // Bytes that the agent finds late are at least as old as the last change of their file.
   const bool late = found || !parts_.running || (first && g.retirement.overdue);
   const WallTime earliest = first ? earliest_ : times.find(times.end()).at;
-  times.note(first_needed(g), g.size, late ? std::min(now, std::max(written, earliest)) : now);
+  times.note(first_readable(g), g.size, late ? std::min(now, std::max(written, earliest)) : now);
   limit(g);
   touch(g);
 }
@@ -122,11 +122,11 @@ void Arrivals::round() {
   for (const StreamId id : std::exchange(touched_, {})) {
     Generation* const g = parts_.table->find(id);
     if (!g) continue;
-    g->arrivals.times.forget(first_needed(*g));
+    g->arrivals.times.forget(first_readable(*g));
     const bool needed = times_needed(*g);
     const bool young =
         needed && g->arrivals.stored_pages.first == g->arrivals.stored_pages.last &&
-        std::chrono::abs(parts_.loop.wall_now() - g->arrivals.times.find(first_needed(*g)).at) < kStoredAfter;
+        std::chrono::abs(parts_.loop.wall_now() - g->arrivals.times.find(first_readable(*g)).at) < kStoredAfter;
     if (young) {
       touch(*g);
       continue;
@@ -168,7 +168,7 @@ void Arrivals::stop() {
   parts_.table->each([&](Generation& g) {
     const bool stored = g.arrivals.stored_pages.first != g.arrivals.stored_pages.last;
     if (stored && !touched_.contains(g.id)) return;
-    g.arrivals.times.forget(first_needed(g));
+    g.arrivals.times.forget(first_readable(g));
     stage(g, times_needed(g), batch);
   });
   write_with_ledger(batch);

@@ -6,6 +6,8 @@
 namespace ph::agent {
 namespace {
 
+constexpr size_t kPastStreamsMax = 1024;  // of a cursor; each power cut during an outage can add one
+
 /// Returns the end of the positions that can have been returned. If a receiver has a higher one, the disk of this node
 /// was restored from an older copy. For a file that was not found yet, only an old size is known.
 uint64_t assigned(const Cursor& c) {
@@ -73,6 +75,12 @@ void CursorStreams::give_up(Cursor& c) {
     kept.push_back(std::move(p));
   }
   c.streams.past = std::move(kept);
+  if (std::vector<Past>& past = c.streams.past; past.size() >= kPastStreamsMax) {
+    // No receiver owes the positions of the last stream under the id of the one before, so they are sent again.
+    streams_.erase(past.back().record.stream);
+    past.pop_back();
+    past.back().record.until = begun;
+  }
   if (wants_far_ && !c.receivers.empty() && c.settled > std::max(c.far, begun))
     c.streams.past.push_back({{c.stream, c.settled, c.receivers}, std::max(c.streams.far_own, begun)});
   else

@@ -1,5 +1,5 @@
 // CursorStreams: the streams of one target's cursors. A cursor has one present stream. Its past streams stay until
-// their events are durable at the end of the path (ack = "far"). Owned by an AgentSource.
+// their events are durable at the end of the path. Owned by an AgentSource.
 #pragma once
 
 #include <cstdint>

@@ -260,10 +260,11 @@ struct RetirementState {
   unsigned attempts = 0;  // to retire the file
   Instant not_before{};   // no rotation earlier: the last try failed
   Instant drained_since{};
-  Instant kept_until{};     // not forgotten earlier: a copy may have its bytes
-  bool removing = false;    // its directory is being synced
-  bool forgetting = false;  // its records are being removed
-  std::string staying;      // why it was not deleted when last tried
+  Instant kept_until{};      // not forgotten earlier: a copy may have its bytes
+  bool removing = false;     // its directory is being synced
+  bool forgetting = false;   // its records are being removed
+  bool spare_freed = false;  // it does not wait for the end of its path
+  std::string staying;       // why it was not deleted when last tried
 };
 
 struct Generation {

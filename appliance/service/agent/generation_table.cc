@@ -40,15 +40,15 @@ const TargetOptions& options_of(const AgentOptions& agent, const AgentSource& so
   return *std::ranges::find(route.targets, source.target(), &TargetOptions::name);
 }
 
-/// Without ack = "far", a record has its settled position as the far one.
+/// Without a link, a record has its settled position as the far one.
 Delivery delivery_of(const CursorRecord& record) {
   return {record.settled, record.far, was_sent_over_link(record.receivers) || !record.past.empty()};
 }
 
 /// Returns true if the cursor has moved back, because its target has replaced a link.
-bool rewind_to_awaited(CursorRecord& record, const TargetOptions& target) {
+bool rewind_to_awaited(CursorRecord& record, const TargetOptions& target, const Generation& g) {
   const uint64_t begins = delivery_of(record).successor_begins(target.link);
-  if (!target.wants_far || begins == record.settled) return false;
+  if (begins == record.settled || (!target.wants_far && !g.readable())) return false;
   record.settled = begins;
   record.window = {};
   record.past.clear();
@@ -127,7 +127,7 @@ Generation& GenerationTable::load(GenerationRecord record, std::map<std::string,
   for (auto& c : ref.cursors) {
     if (auto it = cursors.find(c->source->target()); it != cursors.end()) {
       CursorRecord& r = it->second;
-      if (const uint64_t settled = r.settled; rewind_to_awaited(r, options_of(parts_.options, *c->source)))
+      if (const uint64_t settled = r.settled; rewind_to_awaited(r, options_of(parts_.options, *c->source), ref))
         c->sent_before = settled;
       c->record.known = true;
       c->stream = r.stream;
@@ -181,7 +181,7 @@ void GenerationTable::succeed(Generation& g, const std::map<std::string, CursorR
     if (c->record.known || !parts_.last_run.targets_known) continue;
     succeeded = true;
     CursorRecord last = std::ranges::min_element(lost, by_settled)->second;
-    rewind_to_awaited(last, options_of(parts_.options, *c->source));
+    rewind_to_awaited(last, options_of(parts_.options, *c->source), g);
     c->settled = c->read = c->reservation.read_when_asked = c->far = c->streams.far_own = last.settled;
     if (c->source->wants_far()) c->far = c->streams.far_own = last.far;  // the new target sends the rest again
     c->window = last.window;
@@ -192,11 +192,17 @@ void GenerationTable::succeed(Generation& g, const std::map<std::string, CursorR
     c->in_oversize.reset();
     parts_.ledger->touch(*c);
   }
+  // Spare copies are given up with their target.
+  const auto has_far_ack = [](const RouteOptions& r) {
+    return std::ranges::any_of(r.targets, &TargetOptions::wants_far);
+  };
+  const bool awaited =
+      g.settings.route ? has_far_ack(*g.settings.route) : std::ranges::any_of(parts_.options.routes, has_far_ack);
   for (const auto& [target, record] : lost) {
     if (succeeded)
       parts_.ledger->remove(cursor_key(g.id, target));
     else
-      g.former.push_back({target, delivery_of(record).first_needed()});
+      g.former.push_back({target, awaited ? delivery_of(record).first_needed() : record.settled});
   }
 }
 

@@ -110,7 +110,7 @@ bool Ledger::settled_at(const Cursor& c, uint64_t position) const {
 
 bool Ledger::released_at(const Cursor& c, uint64_t position) const {
   const Stored s = stored(c);
-  return Delivery{s.settled, s.far, c.source->wants_far()}.first_needed() >= position;
+  return Delivery{s.settled, s.far, c.source->awaits_far()}.first_needed() >= position;
 }
 
 void Ledger::drop(Generation& g) {
@@ -126,7 +126,7 @@ GenerationRecord Ledger::record_of(const Generation& g) {
 }
 
 CursorRecord Ledger::record_of(const Cursor& c) {
-  // A later ack = "far" must not wait for events that were settled without it.
+  // A later link must not wait for events that another target has settled.
   const uint64_t far = c.source->wants_far() ? c.far : c.settled;
   CursorRecord record{c.stream,    c.settled,           far, std::max(c.read, c.settled), c.end, c.window,
                       c.receivers, c.reservation.asked, {}};

@@ -80,7 +80,7 @@ Result<> LineIds::load() {
     const auto [state, is_new] = states_.try_emplace(g.id);
     IdHistory& history = state->second.history;
     if (is_new) history.proof.end = sent_without_history(g);
-    history.forget_before(first_needed(g));
+    history.forget_before(first_readable(g));
     history.begin({history.proof.end, parts_.options.run.epoch});
   });
   return {};

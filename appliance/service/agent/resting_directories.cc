@@ -34,7 +34,7 @@ void RestingDirectories::add(Listing& listing, const std::string& name,
                              const std::optional<port::FileStat>& stat) const {
   if (!listing.modified_ns || listing.others.size() > kCheckedMax) return;
   const Generation* const g = unchanged(name, stat);
-  if (!g || all_acknowledged(*g)) {
+  if (!g || (all_acknowledged(*g) && !(g->in_hidden() && may_resend(*g)))) {
     listing.others.insert(name);
     return;
   }

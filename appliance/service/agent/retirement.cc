@@ -89,8 +89,25 @@ void Retirement::unschedule(Generation& g) {
   g.retirement.scheduled = false;
 }
 
+void Retirement::unlist_spare(const Generation& g) {
+  const auto listed = spare_sizes_.extract({g.order, g.id});
+  if (!listed) return;
+  --spare_.spare_files;
+  spare_.spare_bytes -= listed.mapped();
+}
+
+void Retirement::free_spare() {
+  PH_ASSERT(!spare_sizes_.empty(), "only spare copies are given up");
+  Generation& g = *parts_.table->find(spare_sizes_.begin()->first.second);
+  unlist_spare(g);
+  g.retirement.spare_freed = true;
+  ++spare_.spare_freed_files;
+  schedule(g, Duration::zero());
+}
+
 void Retirement::forget(Generation& g) {
   unschedule(g);
+  unlist_spare(g);
   auto group = unacknowledged_.find(g.group);
   if (group == unacknowledged_.end()) return;
   group->second.erase(g.id);
@@ -147,6 +164,7 @@ void Retirement::consider(Generation& g) {
 }
 
 void Retirement::step(Generation& g) {
+  unlist_spare(g);
   switch (g.state) {
     case GenerationState::live:
       step_live(g);
@@ -310,7 +328,13 @@ void Retirement::step_retiring(Generation& g) {
     parts_.table->wake(g);
     return;
   }
-  unlink(g, file);
+  if (!may_resend(g)) return unlink(g, file);
+  file.release_lease();
+  g.retirement.staying.clear();
+  spare_sizes_[{g.order, g.id}] = g.size;
+  ++spare_.spare_files;
+  spare_.spare_bytes += g.size;
+  if (g.settings.route && g.settings.route->on_spare) g.settings.route->on_spare();
 }
 
 void Retirement::unlink(Generation& g, port::File& file) {

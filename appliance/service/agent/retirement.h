@@ -5,6 +5,7 @@
 //             open can continue to write, and the agent continues to read.
 //   retiring  after a grace period, when the stored cursor of each target is at the end: a write lease on the agent's
 //             only descriptor proves that no other process has it open. A last line without newline is delivered now.
+//             While a relay may still lose its lines, the file stays as a spare copy, unless free_spare() gives it up.
 //             Then: size unchanged, lease intact, unlink, lease intact. If another process opened the file in between,
 //   draining  the lease detects it: the descriptor is kept, and further lines are delivered until a second lease.
 //   ended     directory synced, cursors settled, records removed, receivers informed.
@@ -40,6 +41,9 @@ class Retirement {
   void drain(Generation& g);
   /// The generation is about to go.
   void forget(Generation& g);
+  const SpareFiles& spare_files() const { return spare_; }
+  /// Gives up the oldest spare copy. Requires that there is one.
+  void free_spare();
   /// Adds an alarm for each directory in which delivered files stay because the agent may not move or delete them.
   void add_alarms(std::vector<AgentAlarm>& to) const;
 
@@ -59,6 +63,7 @@ class Retirement {
   void rename_away(StreamId id);
   void step_retiring(Generation& g);
   bool proven_free(Generation& g, port::File& file);
+  void unlist_spare(const Generation& g);
   void unlink(Generation& g, port::File& file);
   void step_draining(Generation& g);
   void removed(Generation& g);
@@ -77,7 +82,9 @@ class Retirement {
   std::map<std::pair<Instant, uint64_t>, StreamId> queue_;  // (due, id)
   /// Rotated files of each group that some target had not acknowledged when they were last looked at.
   std::unordered_map<std::string, std::unordered_set<StreamId>> unacknowledged_;
-  std::map<std::string, std::vector<StreamId>> removed_;  // by directory; not synced yet
+  std::map<std::string, std::vector<StreamId>> removed_;           // by directory; not synced yet
+  std::map<std::pair<uint64_t, StreamId>, uint64_t> spare_sizes_;  // by the order of the file, and its id
+  SpareFiles spare_;
   bool syncing_ = false;
   bool making_hidden_ = false;
   bool hidden_durable_ = false;

@@ -403,7 +403,27 @@ void EventPlacer::follow(const event::Block& block, link::Range at, const Copies
     placed.need(copies.log);
   }
   follower.at.last = at.last;
+  if (placed.spare)
+    return far_acks_.put_spare(*copies.route, follower.sequence, placed.key, follower.at, placed.entries, 0);
   far_acks_.put(*copies.route, follower.sequence, placed.key, follower.at, placed.entries);
+}
+
+/// Notes that `at` has reached the end of its path when the record `sequence` and the `parts` before it have.
+void EventPlacer::owe_far(const std::string& route, uint64_t sequence, uint64_t parts, link::Range at,
+                          PlacedEvents& placed) {
+  if (!placed.spare) return far_acks_.put(route, sequence, placed.key, at, placed.entries, parts);
+  PlacedEvents::SpareRun& run = placed.spare_run;
+  if (run.route != &route || run.last + 1 + parts != sequence || run.at.last != at.first) {
+    end_frame(placed);
+    run = {&route, sequence - parts, sequence, at};
+  }
+  run.last = sequence;
+  run.at.last = at.last;
+}
+
+void EventPlacer::end_frame(PlacedEvents& placed) {
+  const PlacedEvents::SpareRun run = std::exchange(placed.spare_run, {});
+  if (run.route) far_acks_.put_spare(*run.route, run.last, placed.key, run.at, placed.entries, run.last - run.first);
 }
 
 std::string EventPlacer::peer_of(const NodeId& sender) const {
@@ -472,9 +492,8 @@ bool EventPlacer::append(size_t route, const event::Block& block, link::Range at
     // of its own is awaited, too.
     const auto await = [&](uint64_t sequence, bool has_positions, link::Range range) {
       if (!placed.wants_far) return;
-      if (has_positions)
-        return far_acks_.put(to.name, sequence, placed.key, range, placed.entries, std::exchange(placed.parts, 0));
-      PendingFarAcks::put_part(to.name, sequence, placed.entries);
+      if (has_positions) return owe_far(to.name, sequence, std::exchange(placed.parts, 0), range, placed);
+      if (!placed.spare) PendingFarAcks::put_part(to.name, sequence, placed.entries);
       ++placed.parts;
     };
     // A link cannot divide a record, which it must do to balance by a key.

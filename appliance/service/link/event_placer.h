@@ -68,6 +68,7 @@ struct PlacedEvents {
   std::string peer_site;
   event::NodeMark peer;
   bool wants_far = false;
+  bool spare = false;                             // link::Events::spare
   bool sync_first = false;                        // an event must not reach its target before the sync
   const std::set<std::string>* parked = nullptr;  // the entries of the stream's PARK, while blocks are placed
   std::vector<link::Reject> rejects;
@@ -89,6 +90,13 @@ struct PlacedEvents {
     uint64_t sequence = 0;
     link::Range at;
   } follower;
+  /// The latest consecutive records of a frame with `spare`. They share one entry of PendingFarAcks.
+  struct SpareRun {
+    const std::string* route = nullptr;  // null: there are none
+    uint64_t first = 0;                  // sequences
+    uint64_t last = 0;                   // inclusive
+    link::Range at;
+  } spare_run;
 
   void end_here(link::Range at);
   void need(commit::Participant* p);
@@ -107,6 +115,8 @@ class EventPlacer {
   /// Stores the parts of a block that are in `fresh`. It has this position in its stream.
   void place_new(link::Range position, const Result<event::Block>& block, const std::vector<link::Range>& fresh,
                  PlacedEvents& placed);
+  /// Call it after the last block of a frame.
+  void end_frame(PlacedEvents& placed);
   /// Returns true if the events have passed this node before.
   bool looped(const event::Block& block) const;
   /// Returns the reason for a reject if the block is on the PARK list of its stream; else empty. `list` may be null.
@@ -136,6 +146,7 @@ class EventPlacer {
   Copies find_copies(const IntakeRoute& route, const std::string& scope, const event::Block& block,
                      PlacedEvents& placed);
   void follow(const event::Block& block, link::Range at, const Copies& copies, PlacedEvents& placed);
+  void owe_far(const std::string& route, uint64_t sequence, uint64_t parts, link::Range at, PlacedEvents& placed);
   Result<> add_hop(event::Block& block, const PlacedEvents& placed) const;
   bool store(const event::Block& block, link::Range at, PlacedEvents& placed, bool whole);
   bool append_filtered(size_t route, const event::Block& block, link::Range at, PlacedEvents& placed, bool whole);

@@ -16,7 +16,7 @@ constexpr std::string_view kCountersKey = stored::prefix("intake_counters");
 constexpr Duration kSweepInterval = std::chrono::hours(1);
 constexpr std::string_view kFarRangesFull = "too many events wait for the end of their path";
 
-link::Ack ack_of(const link::ReceiverStreams& streams, const PlacedEvents& placed, link::Range whole) {
+link::Ack ack_of(const link::ReceiverStreams& streams, const PlacedEvents& placed, link::Range whole, bool with_far) {
   link::Ack ack;
   ack.stream = placed.key.stream;
   // A part that another group admitted and lost is not ours to acknowledge.
@@ -24,7 +24,7 @@ link::Ack ack_of(const link::ReceiverStreams& streams, const PlacedEvents& place
     ack.accepted.push_back({r.first, r.last});
   ack.duplicates = placed.counted.duplicates;
   ack.rejects = placed.rejects;
-  if (placed.wants_far)
+  if (with_far)
     for (const link::Range& r : streams.far_held(placed.key, whole.first, whole.last))
       ack.far.push_back({r.first, r.last});
   return ack;
@@ -36,6 +36,12 @@ link::Checkpoint checkpoint(const link::ReceiverStreams& streams,
   if (streams.known(key) || !seen) return streams.checkpoint(key);
   const auto closed = unwritten.find(key);
   return closed != unwritten.end() ? closed->second : seen->closed(key);
+}
+
+/// Lets the participant add its entries to a group, which needs no sync of its own.
+void commit_soon(commit::Committer& committer, commit::Participant& participant) {
+  committer.touch(participant);
+  committer.request({}, {}, [](const Result<>&) {}, commit::Sync::later);
 }
 
 }  // namespace
@@ -50,7 +56,8 @@ struct Intake::Arrival {
   PlacedEvents placed;
   std::shared_ptr<IntakeClient> client;  // alive until consumed() was called
   uint64_t frame_bytes = 0;
-  bool may_wait = false;  // for a shared sync
+  bool may_wait = false;   // for a shared sync
+  bool wants_far = false;  // also if its path ends here
   link::Range whole;
   std::vector<link::Range> fresh;
   std::move_only_function<void(bool)> done;  // of publish()
@@ -70,7 +77,9 @@ Intake::Intake(IntakeOptions options, port::Loop& loop, port::KeyedStore& store,
       holds_(options_, placer_, *streams_, sink),
       totals_(std::string(kCountersKey), options_.routes),
       retry_(loop.make_timer()),
-      sweep_(loop.make_timer()) {}
+      sweep_(loop.make_timer()) {
+  spared_.timer = loop.make_timer();
+}
 
 Intake::~Intake() {
   *alive_ = false;
@@ -165,7 +174,7 @@ bool Intake::held_back(const link::StreamKey& key, const link::Events& events,
                        const std::shared_ptr<IntakeClient>& client, std::vector<Result<event::Block>>& decoded) {
   auto why = holds_.denial_in(key, events, client);
   if (!why) why = holds_.reason_for(events, decoded);
-  if (!why && events.wants_far) {
+  if (!why && events.wants_far && !events.spare) {
     streams_->far(key, 0, events.far);  // joins ranges, so that there may be room again
     if (std::string peer = peer_of(key.sender); streams_->far_full(peer))
       why = HoldReasons{.text = std::string(kFarRangesFull), .far_full = std::move(peer)};
@@ -180,13 +189,15 @@ bool Intake::enter(const std::shared_ptr<Arrival>& arrival, const link::Events& 
                    std::vector<Result<event::Block>>& decoded) {
   PlacedEvents& placed = arrival->placed;
   const link::StreamKey& key = placed.key;
-  placed.wants_far = events.wants_far;
   std::string_view name = arrival->client ? arrival->client->node_name() : "";
   if (name.empty() && options_.peers) name = options_.peers->owner(key.sender);
   placed.peer = event::NodeMark(key.sender, name);
   arrival->whole = {events.first, events.last};
   if (!streams_->open_for(peer_of(key.sender), key)) return false;
   streams_->far(key, 0, events.far);
+  arrival->wants_far = events.wants_far;
+  placed.spare = events.spare;
+  placed.wants_far = events.wants_far && !(events.spare && streams_->far_crowded(peer_of(key.sender)));
   auto fresh = streams_->admit(key, events.settled, events.first, events.last);
   if (!fresh) return false;
   arrival->fresh = std::move(*fresh);
@@ -199,6 +210,7 @@ bool Intake::enter(const std::shared_ptr<Arrival>& arrival, const link::Events& 
     placer_.place_new({first, last}, known ? std::move(decoded[index]) : event::decode(block), arrival->fresh, placed);
     ++index;
   });
+  placer_.end_frame(placed);
   placed.parked = nullptr;  // the next PARK replaces it
   for (const link::Reject& r : placed.rejects) streams_->reject(key, r.first, r.last, r.reason);
   if (placed.wants_far) {
@@ -217,7 +229,7 @@ bool Intake::enter(const std::shared_ptr<Arrival>& arrival, const link::Events& 
   if (options_.seen) options_.seen->put(placed.marks, placed.entries);
   if (!placed.filtered.empty()) arrival->filtered = options_.filters->count(std::move(placed.filtered), placed.entries);
   // The origin of a far event waits for each hop.
-  const bool awaited = !arrival->may_wait || placed.sync_first || placed.wants_far;
+  const bool awaited = !arrival->may_wait || placed.sync_first || (placed.wants_far && !placed.spare);
   committer_.request_shared(placed.needs, std::move(placed.entries),
                             [this, alive = alive_, arrival](const Result<>& outcome) {
                               if (*alive) committed(arrival, outcome);
@@ -242,6 +254,9 @@ void Intake::dirty(const link::StreamKey& key) {
 
 void Intake::begin(port::WriteBatch& entries) {
   WallTime now = loop_.wall_now();
+  spared_.timer->cancel();
+  entries.append(std::exchange(spared_.removals, {}));
+  dirty_.merge(std::exchange(spared_.streams, {}));
   for (const link::StreamKey& key : std::exchange(dirty_, {})) {
     if (streams_->known(key))
       entries.put(link::store_key(key), streams_->value(key, now));
@@ -269,32 +284,26 @@ void Intake::committed(const std::shared_ptr<Arrival>& arrival, const Result<>& 
     return;
   }
   if (options_.seen) options_.seen->durable(placed.marks);
-  committer_.copies().wait([this, alive = alive_, arrival] {
-    if (*alive) acknowledge(*arrival);
+  committer_.copies().wait([this, alive = alive_, arrival, &placed, &key, &client] {
+    if (!*alive) return;
+    if (arrival->done) arrival->done(true);
+    streams_->commit(key, arrival->fresh);
+    sessions_.stored(key);
+    for (GapSeen& gap : placed.gaps) {
+      if (gaps_.size() == kGapsShown) gaps_.pop_front();
+      gaps_.push_back(std::move(gap));
+    }
+    if (client) {
+      client->acknowledge(key.stream, ack_of(*streams_, placed, arrival->whole, arrival->wants_far));
+      client->consumed(arrival->frame_bytes);
+    }
+    // Checked after the commit, so that events in flight are kept; the limit is exceeded by at most one window.
+    for (size_t i = 0; i < options_.routes.size(); ++i) {
+      const IntakeRoute& r = options_.routes[i];
+      if (r.log && std::ranges::find(placed.needs, r.log) != placed.needs.end() && r.full())
+        hold(key, {.text = full_queue(options_, i), .route = i});
+    }
   });
-}
-
-void Intake::acknowledge(Arrival& arrival) {
-  PlacedEvents& placed = arrival.placed;
-  const link::StreamKey& key = placed.key;
-  const auto& client = arrival.client;
-  if (arrival.done) arrival.done(true);
-  streams_->commit(key, arrival.fresh);
-  sessions_.stored(key);
-  for (GapSeen& gap : placed.gaps) {
-    if (gaps_.size() == kGapsShown) gaps_.pop_front();
-    gaps_.push_back(std::move(gap));
-  }
-  if (client) {
-    client->acknowledge(key.stream, ack_of(*streams_, placed, arrival.whole));
-    client->consumed(arrival.frame_bytes);
-  }
-  // Checked after the commit, so that events in flight are kept; the limit is exceeded by at most one window.
-  for (size_t i = 0; i < options_.routes.size(); ++i) {
-    const IntakeRoute& r = options_.routes[i];
-    if (r.log && std::ranges::find(placed.needs, r.log) != placed.needs.end() && r.full())
-      hold(key, {.text = full_queue(options_, i), .route = i});
-  }
 }
 
 /// Holds the stream until none of the reasons exists.
@@ -351,10 +360,20 @@ void Intake::far_reached(const std::string& route, link::Range records) {
   // Closed streams need no acknowledgement. Known positions do: they may be from a failed commit, whose acknowledgement
   // was not sent.
   std::erase_if(reached->acks, [this](const auto& of) { return !streams_->known(of.first); });
-  for (const auto& [key, ack] : reached->acks) {
+  for (const auto& [key, ack] : reached->acks)
     for (const auto& range : ack.far) streams_->far(key, range.first, range.last);
-    dirty(key);
+  if (reached->only_spare) {
+    far_acks_.sent(route, records);
+    spared_.removals.append(std::move(reached->removals));
+    for (const auto& [key, ack] : reached->acks) {
+      spared_.streams.insert(key);
+      if (auto client = sessions_.any(key)) client->acknowledge(key.stream, ack);
+    }
+    if (spared_.wait == Duration::zero()) return commit_soon(committer_, *this);
+    if (!spared_.timer->pending()) spared_.timer->start(spared_.wait, [this] { commit_soon(committer_, *this); });
+    return;
   }
+  for (const auto& [key, ack] : reached->acks) dirty(key);
   committer_.request({}, std::move(reached->removals),
                      [this, alive = alive_, route, records, acks = std::move(reached->acks)](const Result<>& outcome) {
                        if (!*alive) return;
@@ -366,6 +385,11 @@ void Intake::far_reached(const std::string& route, link::Range records) {
                        for (const auto& [key, ack] : acks)
                          if (auto client = sessions_.any(key)) client->acknowledge(key.stream, ack);
                      });
+}
+
+void Intake::finish() {
+  spared_.wait = Duration::zero();
+  if (!spared_.removals.empty()) commit_soon(committer_, *this);
 }
 
 void Intake::sweep_idle() {

@@ -96,9 +96,11 @@ class Intake : public commit::Participant {
   void publish(const link::StreamKey& key, const std::string& peer_site, const link::Events& events,
                port::WriteBatch with, std::move_only_function<void(bool)> done);
 
-  /// These records of the route are durable at the end of the path. Informs the senders with ack = "far"
+  /// These records of the route are durable at the end of the path. Informs the senders; those with ack = "far"
   /// after this is durable here. Call it at the start as well, for messages that a crash prevented.
   void far_reached(const std::string& route, link::Range records);
+  /// Writes the changes that wait for another commit, and delays no later ones. Call it before an orderly end.
+  void finish();
 
   /// Counts only durable events.
   const IntakeCounters& counters() const { return totals_.durable(); }
@@ -119,7 +121,6 @@ class Intake : public commit::Participant {
   bool enter(const std::shared_ptr<Arrival>& arrival, const link::Events& events,
              std::vector<Result<event::Block>>& decoded);
   void committed(const std::shared_ptr<Arrival>& arrival, const Result<>& outcome);
-  void acknowledge(Arrival& arrival);
   void hold(const link::StreamKey& key, HoldReasons reasons);
   void arm_retry();
   // --- commit::Participant: writes the state of changed streams and counters once for each group
@@ -145,6 +146,13 @@ class Intake : public commit::Participant {
   std::set<link::StreamKey> dirty_;             // to be written with the next group
   IntakeTotals totals_;
   std::map<link::StreamKey, link::Checkpoint> closed_;  // to be written with the next group
+  /// Far acknowledgements for spare copies that are sent, and not stored yet. A crash only repeats them.
+  struct {
+    port::WriteBatch removals;
+    std::set<link::StreamKey> streams;
+    std::unique_ptr<port::Timer> timer;
+    Duration wait = std::chrono::seconds(1);  // as long as a cursor waits, whose sync they then share
+  } spared_;
   std::deque<GapSeen> gaps_;
   std::unique_ptr<port::Timer> retry_;
   std::unique_ptr<port::Timer> sweep_;

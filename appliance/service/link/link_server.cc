@@ -615,6 +615,7 @@ Result<> LinkServer::start() {
 }
 
 void LinkServer::stop() {
+  intake_.finish();
   listener_.reset();
   for (auto& [number, session] : sessions_) session->end("the node is stopping");
 }

@@ -62,7 +62,8 @@ Result<std::unique_ptr<Upstream>> open_link_output(const OutputContext& context,
   } else {
     PH_TRY(RangeOwners::forget_all(from.name, store));
   }
-  PH_TRY(options.inherited.load(from.name, store, context.sources));
+  PH_TRY(options.far.inherited.load(from.name, store, context.sources));
+  PH_TRY(options.far.away.load(from.name, store, context.clock));
   options.self = context.self;
   options.clock = context.clock;
   options.node_name = context.settings.node.name;

@@ -19,13 +19,14 @@ std::string far_key(const std::string& route, uint64_t sequence) {
 }
 
 struct Entry {
-  static constexpr uint8_t kDamaged = 1, kPart = 2;
+  static constexpr uint8_t kDamaged = 1, kPart = 2, kSpare = 4;
 
   link::StreamKey key{};
   link::Range range;
   bool damaged = false;
   bool is_part = false;
   uint64_t parts = 0;
+  bool spare = false;
 };
 
 std::string encode_far(const Entry& entry) {
@@ -34,8 +35,9 @@ std::string encode_far(const Entry& entry) {
   put_fixed(value, entry.key.stream.value);
   put_varint(value, entry.range.first);
   put_varint(value, entry.range.last - entry.range.first);
-  if (entry.damaged || entry.is_part || entry.parts > 0)
-    value += static_cast<char>((entry.damaged ? Entry::kDamaged : 0) | (entry.is_part ? Entry::kPart : 0));
+  const int flags =
+      (entry.damaged ? Entry::kDamaged : 0) | (entry.is_part ? Entry::kPart : 0) | (entry.spare ? Entry::kSpare : 0);
+  if (flags != 0 || entry.parts > 0) value += static_cast<char>(flags);
   if (entry.parts > 0) put_varint(value, entry.parts);
   return value;
 }
@@ -51,25 +53,24 @@ std::optional<Entry> decode_far(ByteView value) {
   const uint8_t flags = in.at_end() ? 0 : in.fixed<uint8_t>();
   entry.damaged = (flags & Entry::kDamaged) != 0;
   entry.is_part = (flags & Entry::kPart) != 0;
+  entry.spare = (flags & Entry::kSpare) != 0;
   entry.parts = in.at_end() ? 0 : in.varint();
   if (!in.ok() || !sender) return std::nullopt;
   entry.key.sender = *sender;
   return entry;
 }
 
-/// Visits the entries of `records`. If they end within a divided block, it also visits the last record of that block.
+/// Visits the entries of `records`. If they end within the parts of a later entry, it also visits that one.
 template <typename Visit>
 Result<> scan_far(port::KeyedStore& store, const std::string& route, link::Range records, const Visit& visit) {
-  bool within_block = false;
   const auto each = [&](ByteView key, ByteView value) {
     const uint64_t sequence = load_key(key.data() + key.size() - 8);
     const std::optional<Entry> entry = decode_far(value);
     if (sequence < records.last) {
-      within_block = entry && entry->is_part;
       visit(sequence, entry);
       return true;
     }
-    if (!within_block || !entry) return false;
+    if (!entry) return false;
     if (sequence - entry->parts < records.last) visit(sequence, entry);
     return entry->is_part;
   };
@@ -82,6 +83,13 @@ void PendingFarAcks::put(const std::string& route, uint64_t sequence, const link
                          port::WriteBatch& entries, uint64_t parts) {
   PH_ASSERT(parts <= sequence, "the parts are earlier records of the same log");
   entries.put(far_key(route, sequence), encode_far({.key = key, .range = range, .parts = parts}));
+  owe(route, sequence, key, range);
+}
+
+void PendingFarAcks::put_spare(const std::string& route, uint64_t sequence, const link::StreamKey& key,
+                               link::Range range, port::WriteBatch& entries, uint64_t parts) {
+  PH_ASSERT(parts <= sequence, "the parts are earlier records of the same log");
+  entries.put(far_key(route, sequence), encode_far({.key = key, .range = range, .parts = parts, .spare = true}));
   owe(route, sequence, key, range);
 }
 
@@ -117,11 +125,21 @@ std::vector<link::Span> PendingFarAcks::owed(const link::StreamKey& key) const {
 uint64_t PendingFarAcks::first_awaited(port::KeyedStore& store, const std::string& route, uint64_t from) {
   uint64_t first = UINT64_MAX;
   const auto scanned =
-      store.scan_from(std::string(kPrefix) + route + "/", far_key(route, from), [&](ByteView key, ByteView) {
+      store.scan_from(std::string(kPrefix) + route + "/", far_key(route, from), [&](ByteView key, ByteView value) {
+        if (const auto entry = decode_far(value); entry && entry->spare) return true;
         first = load_key(key.data() + key.size() - 8);
         return false;
       });
   return scanned ? first : from;
+}
+
+Result<> PendingFarAcks::forget(port::KeyedStore& store, const std::string& route) {
+  port::WriteBatch batch;
+  PH_TRY(store.scan(std::string(kPrefix) + route + "/", [&](ByteView key, ByteView) {
+    batch.remove(std::string(key));
+    return true;
+  }));
+  return batch.empty() ? Result<>() : store.write(batch, false);
 }
 
 Result<> PendingFarAcks::withhold(port::KeyedStore& store, const std::string& route, link::Range records) {
@@ -173,6 +191,7 @@ std::optional<PendingFarAcks::Reached> PendingFarAcks::reached(const std::string
       }
       ended.emplace_back(entry->key, entry->range);
     }
+    out.only_spare = out.only_spare && entry && entry->spare && !entry->damaged;
     out.removals.remove(far_key(route, sequence));
   });
   if (!scanned) {

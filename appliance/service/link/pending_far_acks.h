@@ -1,9 +1,9 @@
-// PendingFarAcks: stored events whose senders (ack = "far") wait until the events are durable at the end of the path.
+// PendingFarAcks: stored events whose senders keep them until they are durable at the end of the path.
 // The store has them in the order of the route's log, so the use of memory is limited for any size of the queue. Owned
 // by the intake, on the event plane's loop.
 //
 // Store, r/far/<route>/<u64 sequence of the record, big-endian>: 16 sender, u64 target, u64 stream, varint first,
-// varint length. Then optionally one byte of flags (1: damaged, 2: put_part()), and a varint
+// varint length. Then optionally one byte of flags (1: damaged, 2: put_part(), 4: put_spare()), and a varint
 // with the number of parts before this record.
 // u/lost/<route>: varint losses().
 #pragma once
@@ -34,14 +34,20 @@ class PendingFarAcks {
            port::WriteBatch& entries, uint64_t parts = 0);
   /// Awaits a record of a divided block that has no positions of its own. The block's last record has them.
   static void put_part(const std::string& route, uint64_t sequence, port::WriteBatch& entries);
+  /// Like put() for a sender that only keeps spare copies. One entry serves any number of consecutive records, and
+  /// first_awaited() ignores it.
+  void put_spare(const std::string& route, uint64_t sequence, const link::StreamKey& key, link::Range range,
+                 port::WriteBatch& entries, uint64_t parts);
   /// Takes back put() after a failed commit.
   void abandon(const link::StreamKey& key, link::Range range);
   /// Reads a stored entry, and lowers the position of its stream in `lowest` to the one that waits.
   void load(ByteView entry, ByteView value, std::map<link::StreamKey, uint64_t>& lowest);
   /// Returns the positions of the stream that wait. Beyond kOwedRangesMax, the last span also has those in between.
   std::vector<link::Span> owed(const link::StreamKey& key) const;
-  /// Returns the first record from `from` on for which a sender waits; UINT64_MAX: none.
+  /// Returns the first record from `from` on for which a sender with ack = "far" waits; UINT64_MAX: none.
   static uint64_t first_awaited(port::KeyedStore& store, const std::string& route, uint64_t from);
+  /// Removes the entries of a log that no longer exists. Senders then send the events again that they still keep.
+  static Result<> forget(port::KeyedStore& store, const std::string& route);
 
   /// Notes damaged records. They get no acknowledgement, so their senders keep the events and send them again.
   static Result<> withhold(port::KeyedStore& store, const std::string& route, link::Range records);
@@ -52,6 +58,7 @@ class PendingFarAcks {
   struct Reached {
     std::map<link::StreamKey, link::Ack> acks;
     port::WriteBatch removals;
+    bool only_spare = true;  // nobody waits for them, and no loss has to be stored
   };
   /// Returns the acknowledgements for these records of the route. The caller writes the removals, sends the
   /// acknowledgements and calls sent(); or failed(), if the write failed. Returns nothing if the store is unreadable:

@@ -44,6 +44,8 @@ void Resender::lost(port::EventSource& source, StreamId stream, link::RangeSet p
       {{"upstream", target_}, {"route", source.route()}, {"stream", stream.value}, {"first", first}, {"last", end}});
   unread_.push_back(loop_.random().stream_id());
   jobs_[unread_.back()] = {&source, stream, std::move(positions), first, end};
+  unsettled_.insert(unread_.back());
+  if (source.awaits_far()) awaited_.insert(unread_.back());
   ready_();
 }
 
@@ -106,6 +108,10 @@ std::vector<link::Range> Resender::release(Job& job, link::Range range) {
   return had;
 }
 
+void Resender::advanced(StreamId stream, uint64_t settled, uint64_t, uint64_t) {
+  if (const auto it = jobs_.find(stream); it != jobs_.end() && settled >= it->second.end) unsettled_.erase(stream);
+}
+
 void Resender::far_ahead(StreamId stream, uint64_t first, uint64_t last) {
   if (const auto it = jobs_.find(stream); it != jobs_.end())
     for (const link::Range& r : release(it->second, {first, last})) reached_(it->second.stream, r);
@@ -132,7 +138,9 @@ void Resender::renew(StreamId stream) {
   const auto it = jobs_.find(stream);
   if (it == jobs_.end()) return;
   release(it->second, {0, UINT64_MAX});
-  std::erase(unread_, stream);
+  if (it->second.next < it->second.end) std::erase(unread_, stream);
+  unsettled_.erase(stream);
+  awaited_.erase(stream);
   jobs_.erase(it);
   closed_(stream);
 }

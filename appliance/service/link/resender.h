@@ -10,6 +10,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
@@ -36,16 +37,19 @@ class Resender final : public port::EventSource {
   /// The stream of a source has closed.
   void forget(StreamId stream) { under_way_.erase(stream); }
   uint64_t events() const { return events_; }
+  /// Returns true while lost events are at no receiver again.
+  bool sending() const { return !unsettled_.empty(); }
 
   // --- port::EventSource
   const std::string& route() const override { return route_; }
   const std::string& target() const override { return target_; }
   bool wants_far() const override { return true; }
+  bool awaits_far() const override { return !awaited_.empty(); }
   std::vector<port::OpenStream> open_streams() override { return {}; }
   port::Pulled next(size_t bytes_max) override;
   void on_ready(port::Task ready) override { ready_ = std::move(ready); }
   void will_use(StreamId, const std::string&, port::Task durable) override { loop_.post(std::move(durable)); }
-  void advanced(StreamId, uint64_t, uint64_t, uint64_t) override {}
+  void advanced(StreamId stream, uint64_t settled, uint64_t, uint64_t) override;
   port::WriteBatch advance_entries(StreamId, uint64_t, uint64_t) override { return {}; }
   void far_advanced(StreamId stream, uint64_t far) override;
   void far_ahead(StreamId stream, uint64_t first, uint64_t last) override;
@@ -74,6 +78,8 @@ class Resender final : public port::EventSource {
   std::map<StreamId, Job> jobs_;                  // by their own stream
   std::map<StreamId, link::RangeSet> under_way_;  // their positions, by the stream of the source
   std::deque<StreamId> unread_;
+  std::set<StreamId> unsettled_;
+  std::set<StreamId> awaited_;          // jobs with more than spare copies
   std::optional<port::Batch> counted_;  // leaves when its possible duplicates are counted on disk
   bool counting_ = false;
   port::EventSource* latest_ = nullptr;  // of the latest batch

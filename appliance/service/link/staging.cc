@@ -15,6 +15,7 @@ namespace {
 constexpr std::string_view kStagedPrefix = stored::prefix("staged_batch");
 constexpr char kStagedVersion = stored::version("staged_batch");
 constexpr char kWantsFar = 1;
+constexpr char kSpare = 2;
 constexpr size_t kStreamKey = 32;
 
 std::string entry_key(const link::StreamKey& key, uint64_t attempt) {
@@ -36,7 +37,7 @@ std::string encode_entry(uint64_t sequence, link::Range range, int64_t heard) {
 std::string encode_record(const std::string& peer_site, const link::Events& e) {
   std::string out(1, kStagedVersion);
   out.reserve(e.packed.size() + 64);
-  out.push_back(e.wants_far ? kWantsFar : 0);
+  out.push_back(static_cast<char>((e.wants_far ? kWantsFar : 0) | (e.spare ? kSpare : 0)));
   for (uint64_t n : {e.settled, e.far, e.first, e.last - e.first, e.events}) put_varint(out, n);
   put_sized(out, peer_site);
   out.append(e.packed.view());
@@ -47,7 +48,9 @@ std::string encode_record(const std::string& peer_site, const link::Events& e) {
 bool decode_record(const Slice& record, std::string& peer_site, link::Events& e) {
   Reader in(record.view());
   if (in.fixed<char>() != kStagedVersion) return false;
-  e.wants_far = in.fixed<char>() & kWantsFar;
+  const char flags = in.fixed<char>();
+  e.wants_far = flags & kWantsFar;
+  e.spare = flags & kSpare;
   for (uint64_t* n : {&e.settled, &e.far, &e.first, &e.last, &e.events}) *n = in.varint();
   e.last += e.first;
   peer_site = std::string(in.sized());

@@ -13,8 +13,8 @@
 // In the store: g/ <the stream's key as in r/...> <u64 attempt, big-endian>, value:
 //   u8 version 1, varint record's sequence in the log, varint first, varint length, then optionally varint time when it
 //   was staged or last reported to its sender (Unix seconds; missing: the first start with this version)
-// A record of the log: u8 version 1, u8 flags (bit 0 wants_far), varint settled, varint far, varint first, varint
-// length, varint events, sized site of the peer, then the packed blocks to the end.
+// A record of the log: u8 version 1, u8 flags (bit 0 wants_far, bit 1 spare), varint settled, varint far, varint first,
+// varint length, varint events, sized site of the peer, then the packed blocks to the end.
 //
 // Limits: `bytes_max` for the log (above it streams are held), and half of that for one peer. A batch uses the space of
 // its whole segment, so segments are small in comparison. Up to kMemory of copies in memory; others are read from disk.

@@ -22,7 +22,8 @@ constexpr uint64_t kRelayedReportsMax = 256UL * 1024;
 constexpr Duration kMeteredProbeMax = 1min;
 // Of resume_timeout. A relay that only restarts should not cause a second copy of its whole queue.
 constexpr int kGoneAfterTimeouts = 6;
-constexpr Duration kClockInterval = 1h;  // two clocks drift apart by less than a second in it
+constexpr int kSpareGoneAfterTimeouts = 720;  // an hour by default
+constexpr Duration kClockInterval = 1h;       // two clocks drift apart by less than a second in it
 constexpr std::string_view kWrongPort = "; is this a posthouse link port, and does it use TLS?";
 
 /// Returns true if the bytes begin with an alert of TLS (RFC 8446 5.1), by which a server refuses input without TLS. No
@@ -257,7 +258,7 @@ class Upstream::Link : public port::ConnectionHandler {
     if (up_.far_check_->take(index_, resumed)) return;
     // If the only CLOCK had met a stall, all messages would seem younger by its length. So a second one follows now.
     if (up_.sender_->state(index_) != link::ReceiverState::ready) clock_due_ = Instant::min();
-    up_.options_.inherited.limit(resumed);
+    up_.options_.far.inherited.limit(resumed);
     up_.compare(resumed);
     up_.sender_->received(index_, frame, up_.loop_.now());
     if (up_.sender_->state(index_) == link::ReceiverState::idle) return;
@@ -407,9 +408,15 @@ void Upstream::watch_far() {
       });
   sources_.push_back(resender_.get());
   turns_.add(*resender_, 0);
-  FarCheck::Options check{options_.addresses.size(), options_.connections,
-                          kGoneAfterTimeouts * options_.resume_timeout};
-  if (options_.strict_give_up != Duration::max()) check.gone_after = options_.strict_give_up;
+  FarCheck::Options check{.addresses = {},
+                          .connections = options_.connections,
+                          .gone_after = kGoneAfterTimeouts * options_.resume_timeout,
+                          .spare_gone_after = kSpareGoneAfterTimeouts * options_.resume_timeout,
+                          .metered = options_.schedule.metered,
+                          .away = std::move(options_.far.away)};
+  for (const auto& a : options_.addresses) check.addresses.push_back(a.endpoint.to_string());
+  if (options_.strict_give_up != Duration::max()) check.gone_after = check.spare_gone_after = options_.strict_give_up;
+  check.awaited = [this](link::SourceIndex source) { return sources_[source]->awaits_far(); };
   check.send = [this](size_t connection, const link::Resume& request) {
     links_[connection]->send(link::encode(request));
   };
@@ -417,6 +424,10 @@ void Upstream::watch_far() {
     resender_->lost(*sources_[lost.source], stream, lost.positions);
   };
   far_check_ = std::make_unique<FarCheck>(std::move(check), *sender_, loop_);
+}
+
+bool Upstream::may_free_spares() {
+  return stopped_ || far_check_->may_free_spares(resender_->sending());
 }
 
 const UpstreamOptions::Address& Upstream::address(size_t receiver) const {
@@ -508,9 +519,10 @@ void Upstream::pull() {
     *batch = without_loops(std::move(*batch), nodes(), looped_[i]);
     parking_.offered(i, *batch);
     if (statements_) statements_->offered(*batch);
-    sender_->offer(
-        i, {batch->stream, batch->first, batch->last, batch->events, std::move(batch->packed), batch->fingerprint},
-        loop_.now());
+    sender_->offer(i,
+                   {batch->stream, batch->first, batch->last, batch->events, std::move(batch->packed),
+                    batch->fingerprint, sources_[i]->wants_far() && !sources_[i]->awaits_far()},
+                   loop_.now());
     apply_effects();
     ++moved;
   }
@@ -667,7 +679,9 @@ void Upstream::send_tallies(bool before_batch) {
     bytes_max = std::min<uint64_t>(bytes_max, *rate / Reporter::kShare / options_.addresses.size());
   const std::vector<link::ReceiverStatus> receivers = sender_->receivers();
   for (size_t i = 0; i < links_.size(); i += options_.connections)
-    links_[i]->send_tallies({bytes_max, is_full(*sender_), before_batch}, receivers[i].held_streams > 0);
+    // A watermark that overtook the events that a relay has lost would report them as missing.
+    if (far_check_->checked(i) && !resender_->sending())
+      links_[i]->send_tallies({bytes_max, is_full(*sender_), before_batch}, receivers[i].held_streams > 0);
 }
 
 void Upstream::flush_reports() {

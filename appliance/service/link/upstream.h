@@ -63,7 +63,12 @@ struct UpstreamOptions {
   uint64_t incarnation = 0;
   RemoteInterest* remote_interest = nullptr;  // Receives the subscription filters that the remote node announces.
   std::set<std::string> asks;                 // categories for which filters are requested
-  InheritedPositions inherited;
+  /// The stored state for far acknowledgements; loaded.
+  struct Far {
+    InheritedPositions inherited;
+    AwayTimes away;
+  };
+  Far far;
   RenewedIds* renewed_ids = nullptr;
   port::TallySource* tallies = nullptr;
   struct Schedule {
@@ -104,6 +109,9 @@ class Upstream final : public UpstreamOutput {
   void announce(const StateAnnouncements& all);
   /// Returns true if a receiver has answered on an open connection.
   bool connected() const;
+  /// Call it before spare copies of the sources are freed. Returns false while they are sent to another address,
+  /// because their relay is unreachable or has lost them.
+  bool may_free_spares();
   /// Runs when a connection has ended while another address is connected.
   std::function<void()> on_failover = [] {};
   /// Returns the longest heartbeat that the receivers permit for the senders of this node.

@@ -30,8 +30,15 @@ uint64_t DiskReserve::inodes_kept(const port::DiskSpace& space) const {
   return std::min(inodes_of(space), full_inode_reserve_.load(std::memory_order_relaxed) ? kInodesMax : kInodesMin);
 }
 
+Result<port::DiskSpace> DiskReserve::space_without_spare_copies() const {
+  PH_ASSIGN(port::DiskSpace space, files_.space(directory_));
+  space.available += std::min(spare_copy_bytes_.load(std::memory_order_relaxed), UINT64_MAX - space.available);
+  if (space.inodes > 0) space.inodes_available += spare_copy_files_.load(std::memory_order_relaxed);
+  return space;
+}
+
 std::optional<port::DiskSpace> DiskReserve::usable() const {
-  auto space = files_.space(directory_);
+  auto space = space_without_spare_copies();
   if (!space) return std::nullopt;
   space->available -= std::min(space->available, reserve_of(*space));
   space->inodes_available -= std::min(space->inodes_available, inodes_kept(*space));
@@ -64,7 +71,7 @@ Result<> DiskReserve::admit(uint64_t growth) {
 }
 
 Result<> DiskReserve::admit_spare(uint64_t growth) const {
-  auto space = files_.space(directory_);
+  auto space = space_without_spare_copies();
   if (!space) return {};
   if (space->inodes_available < 2 * inodes_kept(*space))
     return fail(port::file_errors::no_space, inode_shortage(directory_, *space, 2 * inodes_kept(*space)));
@@ -75,7 +82,7 @@ Result<> DiskReserve::admit_spare(uint64_t growth) const {
 }
 
 std::optional<uint64_t> DiskReserve::spare() const {
-  const auto space = files_.space(directory_);
+  const auto space = space_without_spare_copies();
   if (!space) return std::nullopt;
   // These users make few files, so they go on while events wait for inodes.
   if (space->inodes_available < inodes_kept(*space) / 2) return 0;
@@ -92,9 +99,13 @@ bool DiskReserve::room() {
   if (looked_ && now - *looked_ < kLookEvery && refused_growth_ == 0) return !shortage_;
   if (looked_ && shortage_ && now - *looked_ < kLookEvery) return false;
   looked_ = now;
-  auto space = files_.space(directory_);
+  auto space = space_without_spare_copies();
   if (!space) return !shortage_;
   const uint64_t reserve = reserve_of(*space);
+  // Another program may have taken the space since the spare copies were last limited.
+  if (free_spare_copies && (refused_growth_ > 0 || space->available < spare_copy_bytes_ + resumes_at(*space) ||
+                            space->inodes_available < spare_copy_files_ + 2 * inodes_kept(*space)))
+    free_spare_copies(refused_growth_);
   const bool was_short = shortage_ || refused_growth_ > 0;
   const uint64_t wanted = resumes_at(*space);
   const uint64_t inodes_wanted = inodes_kept(*space) + inodes_kept(*space) / 4;

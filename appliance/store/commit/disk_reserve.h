@@ -7,10 +7,14 @@
 // admit(), on the disk thread, enforces the reserve for each group. room(), on the loop, lets sources hold their events
 // back earlier: after a refusal it returns false until there is space for the refused bytes. A full disk then costs one
 // check per interval instead of repeated failing groups.
+//
+// Spare copies shrink as other data grows, and are gone before twice the reserve is reached. So they count as free
+// space for all limits and forecasts, except for admit(), which needs the space at once.
 #pragma once
 
 #include <atomic>
 #include <cstdint>
+#include <functional>
 #include <optional>
 #include <string>
 
@@ -36,6 +40,16 @@ class DiskReserve {
   void set_reserve(uint64_t reserve) { reserve_.store(reserve, std::memory_order_relaxed); }
   /// Any thread. With false, the reserve has only the inodes that a start needs, instead of inodes_of().
   void set_full_inode_reserve(bool full) { full_inode_reserve_.store(full, std::memory_order_relaxed); }
+  /// Any thread. Sets the size of the spare copies on this file system.
+  void set_spare_copies(uint64_t bytes, uint64_t files) {
+    spare_copy_bytes_.store(bytes, std::memory_order_relaxed);
+    spare_copy_files_.store(files, std::memory_order_relaxed);
+  }
+  /// Any thread. Returns the space of the file system as if the spare copies were freed.
+  Result<port::DiskSpace> space_without_spare_copies() const;
+  /// Loop. Runs before room() reports a shortage, and frees spare copies. `refused`: the bytes that admit() has
+  /// refused. May be null.
+  std::function<void(uint64_t refused)> free_spare_copies;
   /// Disk thread. Returns file.no_space if `growth` more bytes would use the reserve. If the free space cannot be
   /// determined, nothing is refused; the write itself will fail.
   Result<> admit(uint64_t growth);
@@ -73,6 +87,8 @@ class DiskReserve {
   std::atomic<bool> full_inode_reserve_ = true;
   std::atomic<uint64_t> refused_growth_ = 0;  // the largest refused growth since room() last returned true
   std::atomic<uint64_t> refusals_ = 0;
+  std::atomic<uint64_t> spare_copy_bytes_ = 0;
+  std::atomic<uint64_t> spare_copy_files_ = 0;
   std::optional<Instant> looked_;
   std::optional<std::string> shortage_;
 };

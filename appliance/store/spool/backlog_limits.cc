@@ -96,7 +96,8 @@ Write BacklogLimits::drop_expired() {
   const Instant now = loop_.now();
   const uint64_t end = log_.durable_end();
   Write write = Write::none;
-  if (std::max(queue_.settled(), expired_below_) < end && ages_.note(end, now)) write = Write::later;
+  const uint64_t kept_from = options_.keeps_spares() ? log_.first_sequence() : queue_.settled();
+  if (std::max(kept_from, expired_below_) < end && ages_.note(end, now)) write = Write::later;
   if (const auto below = ages_.expired(now)) {
     write = Write::later;  // its marks are gone
     expired_below_ = *below;

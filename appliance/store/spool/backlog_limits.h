@@ -35,7 +35,10 @@ class BacklogLimits {
   Write drop_oldest(uint64_t bytes_max);
   /// A write of all changes begins.
   void write_begins() { unwritten_bytes_ = 0; }
+  /// No record below `position` waits any more, or is a spare copy.
   void settled(uint64_t position) { ages_.settled(position); }
+  /// Returns the end of the records that have waited longer than `keep` in this run.
+  uint64_t expired_below() const { return expired_below_; }
   /// The record below `end` is a copy of the record `sequence` of another log, and keeps its waiting time.
   void inherit_age(uint64_t end, const BacklogLimits& from, uint64_t sequence);
 

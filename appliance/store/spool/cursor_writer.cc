@@ -111,6 +111,7 @@ void CursorWriter::persisted(bool written, const CursorEntry& entry) {
   const LateDelivery& late = parts_.queue.late();
   if (parts_.queue.written(entry)) parts_.signals.wake_if_waiting();
   report_settled(entry);
+  if (options_.relays) end_paths(entry);
   for (const StreamId ended : parts_.queue.late().written(entry.late, options_.wants_far)) {
     changed(Write::later);
     parts_.signals.closed(ended);
@@ -144,7 +145,23 @@ void CursorWriter::report_settled(const CursorEntry& entry) {
   if (from != 0) skipped.emplace_back(from, needed);
   kept_from_ = parts_.queue.first_to_keep(far_position(parts_.stream, parts_.queue));
   if (kept_from_ < needed) skipped.resize(entry.drops.size());
-  parts_.retention.reported(options_.target, std::min(first, kept_from_), std::move(skipped));
+  link::Range spare;
+  if (options_.keeps_spares())
+    spare = {std::max(far_position(parts_.stream, parts_.queue), parts_.limits.expired_below()), entry.settled};
+  parts_.retention.reported(options_.target, std::min(first, kept_from_), std::move(skipped), spare);
+  if (options_.on_spare && parts_.retention.has_spare()) options_.on_spare();
+}
+
+/// A policy has dropped these records, so their senders need no spare copies of them. The gap that reports the drop
+/// leaves only after the outage, and until then this node would need an entry for each dropped frame.
+void CursorWriter::end_paths(const CursorEntry& entry) {
+  ended_.forget_below(entry.settled);
+  for (const Drop& d : entry.drops)
+    for (const link::Range& r : ended_.missing(d.first, d.last)) {
+      ended_.add(r.first, r.last);
+      const uint64_t end = std::min(r.last, options_.first_awaited ? options_.first_awaited(r.first) : UINT64_MAX);
+      if (r.first < end) parts_.retention.far_ahead(options_.target, r.first, end);
+    }
 }
 
 void CursorWriter::persist_now(port::Task done) {

@@ -66,6 +66,7 @@ class CursorWriter {
  private:
   void persist();
   void report_settled(const CursorEntry& entry);
+  void end_paths(const CursorEntry& entry);
 
   const LogSourceOptions& options_;
   const Parts parts_;
@@ -81,6 +82,7 @@ class CursorWriter {
   std::vector<port::Task> count_waiters_;  // run once the counters as they are now are durable
   std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);
   uint64_t kept_from_ = UINT64_MAX;
+  link::RangeSet ended_;  // dropped records that end_paths() has reported
 };
 
 }  // namespace ph::spool

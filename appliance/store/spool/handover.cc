@@ -29,7 +29,7 @@ Result<> rename_entries(port::KeyedStore& store, const std::string& from, const 
     batch.remove(from + name);
     if (to && keep) batch.put(*to + name, value);
   };
-  for (const char* name : {"cursor", "waited", "stream", "unconfirmed", "left", "route"}) {
+  for (const char* name : {"cursor", "waited", "stream", "unconfirmed", "spare", "left", "route"}) {
     PH_ASSIGN(auto value, store.get(from + name));
     // `left` and `route` are about the old target.
     if (value) take(name, *value, std::string_view(name) != "left" && std::string_view(name) != "route");
@@ -65,6 +65,8 @@ Result<std::vector<LogReader>> readers_of(port::KeyedStore& store, const std::st
   for (LogReader& r : out) {
     PH_ASSIGN(auto route, store.get(reader_prefix(log, r.target) + "route"));
     r.route = route.value_or(std::string());
+    PH_ASSIGN(const auto spare, store.get(reader_prefix(log, r.target) + "spare"));
+    r.spares = spare.has_value();
     PH_ASSIGN(const auto stream, store.get(reader_prefix(log, r.target) + "stream"));
     // The log has released the records whose far acknowledgement nobody awaits.
     if (const auto far = stream ? far_of_link(*stream) : std::nullopt)

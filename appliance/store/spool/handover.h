@@ -26,6 +26,7 @@ struct LogReader {
   uint64_t needed = 0;
   uint64_t undelivered = 0;  // the same without regard to far acknowledgements
   uint64_t events = 0;       // before `settled`
+  bool spares = false;  // the records from `needed` to `undelivered` are spare copies, unless a sender waits for them
 };
 
 Result<std::vector<LogReader>> readers_of(port::KeyedStore& store, const std::string& log);

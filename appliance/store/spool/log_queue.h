@@ -41,6 +41,12 @@ struct LogSourceOptions {
   /// Returns the first position from `from` on whose far acknowledgement a producer or sender waits for. The log keeps
   /// settled records from there on, because a receiver may lose them. Null: it keeps none.
   std::function<uint64_t(uint64_t from)> first_awaited{};
+  /// The other settled records of a link stay as spare copies until their far acknowledgement. Needs `wants_far`.
+  bool spares = false;
+  bool relays = false;               // senders may keep spare copies of the records
+  std::function<void()> on_spare{};  // runs when the log has got further spare copies
+  /// Runs if a receiver has lost the records [first, last), whose spare copies were given up.
+  std::function<Result<>(uint64_t first, uint64_t last)> on_lost{};
   tally::Book* book = nullptr;             // of the path audit
   commit::Committer* committer = nullptr;  // whose syncs the cursor shares; null: it has its own
 
@@ -51,6 +57,8 @@ struct LogSourceOptions {
   // For a parked queue: the request for such a write, and the id of its stream if none is stored.
   std::function<void(Write)> parked_changed{};
   StreamId new_stream{};
+
+  bool keeps_spares() const { return spares && link; }
 };
 
 class LogQueue {

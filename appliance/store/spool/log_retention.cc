@@ -23,11 +23,12 @@ LogRetention::LogRetention(SegmentLog& log, std::vector<std::string> targets) : 
   for (std::string& t : targets) targets_[std::move(t)];
 }
 
-void LogRetention::reported(const std::string& target, uint64_t settled, RangeList skipped) {
+void LogRetention::reported(const std::string& target, uint64_t settled, RangeList skipped, link::Range spare) {
   auto it = targets_.find(target);
   if (it == targets_.end()) return;
   it->second.settled = settled;
   it->second.skipped = std::move(skipped);
+  it->second.spare = spare;
   apply();
 }
 
@@ -52,9 +53,39 @@ void LogRetention::apply() {
     below = std::min(below, first);
     unneeded = intersection(unneeded, {{0, first}, {last, UINT64_MAX}});
   }
+  needed_from_ = below;
+  spare_end_ = 0;
+  for (const auto& [name, t] : targets_) {
+    const uint64_t first = std::max(t.spare.first, log_.first_sequence());
+    if (first >= t.spare.last) continue;
+    below = std::min(below, first);
+    spare_end_ = std::max(spare_end_, std::min(t.spare.last, needed_from_));
+    unneeded = intersection(unneeded, {{0, first}, {t.spare.last, UINT64_MAX}});
+  }
   log_.release_below(below);
   for (const auto& [first, last] : unneeded)
     if (last > below) log_.release_range(std::max(first, below), last);
+}
+
+SpareStats LogRetention::spare() const {
+  if (!has_spare()) return {.spare_freed_records = freed_};
+  const uint64_t first = log_.first_sequence();
+  return {spare_end_ - first, log_.bytes_from(first) - log_.bytes_from(spare_end_), freed_};
+}
+
+void LogRetention::free_spare() {
+  PH_ASSERT(has_spare(), "only spare copies are given up");
+  const uint64_t first = log_.first_sequence(), oldest_bytes = log_.bytes_in(first, first + 1);
+  uint64_t end = first + 1;  // becomes the beginning of the next segment
+  for (uint64_t high = spare_end_; end < high;) {
+    const uint64_t middle = end + (high - end) / 2;
+    if (log_.bytes_in(first, middle + 1) > oldest_bytes)
+      high = middle;
+    else
+      end = middle + 1;
+  }
+  freed_ += end - first;
+  log_.release_below(end < spare_end_ ? end : needed_from_);
 }
 
 void LogRetention::far_reported(const std::string& target, uint64_t far) {

@@ -27,13 +27,13 @@ std::optional<uint64_t> set_stream_outcome(const StreamIdentity& identity, LogQu
                                  : queue.late().set_outcome(stream, first, last, outcome);
 }
 
-/// Delivers the settled records from `far` on whose far acknowledgement is awaited once more, as a late range.
+/// Delivers the settled records from `far` on once more, as a late range: spare copies, and awaited ones.
 Result<> deliver_awaited(const LogSourceOptions& options, SegmentLog& log, LogQueue& queue, uint64_t far,
                          StreamId stream) {
   const CursorEntry cursor = queue.entry();
   const uint64_t begins =
       Delivery{cursor.settled, std::max(far, log.first_sequence()), true}.successor_begins(options.link);
-  const uint64_t from = begins < cursor.settled ? options.first_awaited(begins) : UINT64_MAX;
+  const uint64_t from = begins >= cursor.settled || options.spares ? begins : options.first_awaited(begins);
   if (from >= cursor.settled || queue.late().at(from) != nullptr) return {};
   const auto records = log.read_from(from);
   PH_ASSIGN(const auto first, records->next());
@@ -91,8 +91,8 @@ Result<> LogSource::load() {
   port::WriteBatch batch;  // not synced: nothing leaves before will_use(), which is
   // The far position of a lost stream is unknown until the far end reports it.
   PH_TRY(stream_.load(cursor ? 0 : queue_.settled(), options_.new_stream, batch));
-  if (const auto far =
-          options_.link || !options_.first_awaited ? std::nullopt : stream_.leave_link(queue_.settled(), batch))
+  const bool kept_settled = options_.first_awaited || options_.spares;
+  if (const auto far = options_.link || !kept_settled ? std::nullopt : stream_.leave_link(queue_.settled(), batch))
     PH_TRY(deliver_awaited(options_, log_, queue_, *far, loop_.random().stream_id()));
   if (options_.book && options_.parked_changed)
     queue_.counts().join(*options_.book);
@@ -100,6 +100,10 @@ Result<> LogSource::load() {
     queue_.counts().begin(*options_.book,
                           queue_.counters().queued + options_.parked_sum(&port::TargetCounters::queued));
   batch.put(target_key(log_, options_, "cursor"), encode(queue_.entry()));
+  if (options_.keeps_spares())
+    batch.put(target_key(log_, options_, "spare"), "1");
+  else
+    batch.remove(target_key(log_, options_, "spare"));
   PH_ASSIGN(auto waited, store_.get(target_key(log_, options_, "waited")));
   if (waited && options_.keep && !limits_.load_ages(*waited)) {
     stored::skipping("waiting_ages", target_key(log_, options_, "waited"));
@@ -163,7 +167,7 @@ bool LogSource::move(StreamId stream, uint64_t settled) {
     queue_.advance_late(stream, settled);
   } else if (stream == stream_.id()) {
     queue_.advance(settled);
-    limits_.settled(queue_.settled());
+    limits_.settled(options_.keeps_spares() ? std::min(far(), queue_.settled()) : queue_.settled());
   } else {
     return false;
   }
@@ -222,9 +226,14 @@ port::Content LogSource::compare(StreamId stream, uint64_t end, uint32_t fingerp
 
 /// All streams of this source, also late and renewed ones, have the positions of the log.
 std::optional<port::Batch> LogSource::read_again(StreamId stream, uint64_t from, uint64_t until, size_t bytes_max) {
-  if (const uint64_t kept = queue_.first_kept(from); kept > from)
-    return port::Batch{stream, from, std::min(kept, until)};
-  return read_records(log_, stream, from, until, bytes_max);
+  const uint64_t unexpired = std::max(from, limits_.expired_below());
+  uint64_t kept = queue_.first_kept(from);
+  if (options_.keeps_spares()) kept = std::min(kept, std::max(unexpired, log_.first_sequence()));
+  if (kept <= from) return read_records(log_, stream, from, until, bytes_max);
+  const uint64_t end = std::min(kept, until);
+  // The gap will get a far acknowledgement. Senders that still have these events must not.
+  if (options_.on_lost && unexpired < end && !options_.on_lost(unexpired, end)) return std::nullopt;
+  return port::Batch{stream, from, end};
 }
 
 void LogSource::expired(StreamId stream, uint64_t first, uint64_t last) {

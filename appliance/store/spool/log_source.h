@@ -21,6 +21,7 @@
 //   cursor        cursor_entry.h
 //   waited        waiting times (waiting_ages.h); only while the route has a `keep`
 //   stream        stream_identity.h
+//   spare         present if the settled records behind the far position are only spare copies, unless a sender waits
 //   left, route   for targets that are no longer configured: orphans.h, handover.h
 //   dead/<u64 key first>  a dead letter (dead_letters.h) whose file is not durable yet, or was not when the cursor
 //                 passed

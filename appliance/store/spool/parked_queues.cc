@@ -31,9 +31,14 @@ link::Range hull(link::Range a, link::Range b) {
   return a.first == a.last ? b : link::Range{std::min(a.first, b.first), std::max(a.last, b.last)};
 }
 
-void add_hold(ParkedQueues::Queue& queue, size_t queues, link::Range records) {
+bool is_awaited(const LogSourceOptions& options, link::Range records) {
+  if (!options.spares) return true;
+  return options.first_awaited && options.first_awaited(records.first) < records.last;
+}
+
+void add_hold(ParkedQueues::Queue& queue, size_t queues, link::Range records, bool awaited) {
   if (queue.holds.size() < std::max<size_t>(ParkedQueues::kHoldsMax / queues, 1)) queue.holds.push_back({});
-  queue.holds.back() = {queue.end, hull(queue.holds.back().records, records)};
+  queue.holds.back() = {queue.end, hull(queue.holds.back().records, records), awaited || queue.holds.back().awaited};
   queue.changed = true;
 }
 
@@ -41,11 +46,12 @@ void add_hold(ParkedQueues::Queue& queue, size_t queues, link::Range records) {
 ///
 ///   an event waits, or its delivery is not stored   a crash would move the cursor back to records that are gone
 ///   a far acknowledgement waits for the queue       without its hold, the sender would delete its copy too early
+///   it has spare copies                             a relay may still lose these events
 ///   a dead letter is in no file yet                 its only copy is among the store entries of this log
 ///   the log has a damaged part                      `spool repair` may still rescue events from it
 bool may_close(const ParkedQueues::Queue& queue) {
-  return queue.drained() && queue.holds.empty() && !queue.source->writer().keeps_letters() &&
-         queue.log->stats().unrepaired == 0;
+  return queue.drained() && !queue.retention->has_spare() && queue.holds.empty() &&
+         !queue.source->writer().keeps_letters() && queue.log->stats().unrepaired == 0;
 }
 
 }  // namespace
@@ -91,7 +97,8 @@ Result<> ParkedQueues::load() {
     Queue& queue = queues_.emplace_back(Queue{.name = name, .entry = entry});
     PH_ASSIGN(queue.log, SegmentLog::open(log_options(queue), c.files, c.store, c.loop.random()));
     queue.end = queue.log->durable_end();
-    if (entry.held_first < entry.held_last) add_hold(queue, queues_.size(), {entry.held_first, entry.held_last});
+    if (const link::Range held{entry.held_first, entry.held_last}; held.first < held.last)
+      add_hold(queue, queues_.size(), held, is_awaited(options_, held));
     PH_TRY(open_source(queue));
     queue.entry.events = queue.counters().in;
     uncounted += queue.entry.events - std::min(queue.entry.events, entry.events);
@@ -128,7 +135,9 @@ Result<> ParkedQueues::open_source(Queue& queue) {
   LogSourceOptions options = options_;
   options.overflow = Overflow::keep_all;  // the limit is for the sum of all queues
   options.new_stream = queue.stream;
-  options.first_awaited = [&queue](uint64_t from) { return queue.holds.empty() ? UINT64_MAX : from; };
+  options.first_awaited = [&queue](uint64_t from) { return queue.awaited() ? from : UINT64_MAX; };
+  options.relays = false;
+  options.on_lost = log_options(queue).on_damaged;
   options.parked_changed = [this, &queue](Write write) {
     queue.cached.reset();
     queue.changed = true;
@@ -234,7 +243,7 @@ void ParkedQueues::move_main(StreamId stream, Progress to) {
     for (const auto& [sequence, category] : markers)
       for (Queue& q : queues_)
         if (q.source && q.source->far() < q.end && (q.entry.category == 0 || q.entry.category == category))
-          add_hold(q, queues_.size(), {sequence, sequence + 1});
+          add_hold(q, queues_.size(), {sequence, sequence + 1}, is_awaited(options_, {sequence, sequence + 1}));
     if (!markers.empty()) report_holds();
   }
   if (to.settled > 0) main_->advanced(stream, to.settled, 0, 0);
@@ -376,11 +385,11 @@ void ParkedQueues::commit_copy() {
       queue.entry.events += p.events;
       queue.changed = true;
       queue.source->inherit_age(queue.end, *main_, p.at.first);
-      if (options_.first_awaited && (p.at.first < unawaited.first || p.at.last > unawaited.last)) {
+      if (options_.first_awaited && (p.at.first < unawaited.first || p.at.last > unawaited.last))
         unawaited = {p.at.first, options_.first_awaited(p.at.first)};
-        if (unawaited.last < p.at.last) add_hold(queue, queues_.size(), p.at);
-        held = held || !queue.holds.empty();
-      }
+      const bool awaited = options_.first_awaited && unawaited.last < p.at.last;
+      if (awaited || options_.relays) add_hold(queue, queues_.size(), p.at, awaited);
+      held = held || !queue.holds.empty();
       pending_bytes_ -= p.block.size() + kPendingOverhead;
       pending_.erase(it);
     }
@@ -476,6 +485,10 @@ void ParkedQueues::tick() {
   for (Queue& queue : queues_) {
     if (!queue.source || queue.closing) continue;
     release_holds(queue);
+    if (queues_.size() > kQueuesMax / 2 && queue.drained() && !queue.awaited()) {  // spare copies take no last place
+      while (queue.retention->has_spare()) queue.retention->free_spare();
+      if (!std::exchange(queue.holds, {}).empty()) report_holds();
+    }
     if (may_close(queue)) close(queue);
   }
   if (!queues_.empty()) tick_timer_->start(kParkedTick, [this] { tick(); });

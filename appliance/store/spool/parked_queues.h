@@ -26,6 +26,7 @@
 //   (1) true if its destination has a queue   (2) except for the destination "#", which takes all further MQTT topics
 #pragma once
 
+#include <algorithm>
 #include <deque>
 #include <list>
 #include <map>
@@ -68,6 +69,7 @@ class ParkedQueues {
   struct Hold {
     uint64_t end;
     link::Range records;
+    bool awaited = false;  // by somebody with ack = "far"
   };
   struct Queue {
     std::string name;
@@ -91,7 +93,8 @@ class ParkedQueues {
       return pending_bytes == 0 && (!source || (source->settled() == end && counters().queued == 0));
     }
     /// Returns true if it would also be empty after a crash: a log is released when its cursor is durable.
-    bool drained() const { return empty() && (!source || log->first_sequence() == end); }
+    bool drained() const { return empty() && (!source || retention->needed_from() >= end); }
+    bool awaited() const { return std::ranges::any_of(holds, &Hold::awaited); }
     StreamId id() const { return source ? source->stream_id() : stream; }
     /// Pauses the queue, which continues at `from`.
     void take_back(uint64_t from);

@@ -17,6 +17,7 @@ constexpr Duration kCatchUpEvery = 10s;
 
 ParkingSource::ParkingSource(LogSourceOptions options, ParkingContext context)
     : first_awaited_(options.first_awaited),
+      keeps_spares_(options.keeps_spares()),
       queues_(std::move(options), std::move(context)),
       catching_up_(queues_.context().loop.make_timer()) {}
 
@@ -39,17 +40,16 @@ std::vector<port::OpenStream> ParkingSource::open_streams() {
 }
 
 port::Pulled ParkingSource::next(size_t bytes_max) {
+  const auto next_of_main = [this](size_t bytes) -> port::Pulled {
+    if (queues_.congested() || catching_up_->pending()) return port::NotReady{};
+    return main().next(bytes);
+  };
   parked_turn_ = !parked_turn_;
   port::Pulled first = parked_turn_ ? next_parked(bytes_max) : next_of_main(bytes_max);
   if (std::holds_alternative<port::Batch>(first)) return first;
   port::Pulled second = parked_turn_ ? next_of_main(bytes_max) : next_parked(bytes_max);
   if (std::holds_alternative<port::Empty>(second)) return first;
   return second;
-}
-
-port::Pulled ParkingSource::next_of_main(size_t bytes_max) {
-  if (queues_.congested() || catching_up_->pending()) return port::NotReady{};
-  return main().next(bytes_max);
 }
 
 port::Pulled ParkingSource::next_parked(size_t bytes_max) {
@@ -145,13 +145,20 @@ port::EventSource::Mark ParkingSource::mark() const {
   };
 }
 
+bool ParkingSource::awaits_far() const {
+  if (!keeps_spares_) return wants_far();
+  const uint64_t from = std::max(main().far(), queues_.context().log.first_sequence());
+  return (first_awaited_ && first_awaited_(from) != UINT64_MAX) ||
+         std::ranges::any_of(queues_.all(), &ParkedQueues::Queue::awaited);
+}
+
 bool ParkingSource::lacks_space() const {
   return queues_.congested() || catching_up_->pending() || queues_.context().intake_waits();
 }
 
 bool ParkingSource::publisher_waits() const {
   if (lacks_space()) return true;
-  if (std::ranges::any_of(queues_.all(), [](const auto& q) { return !q.paused && !q.holds.empty(); })) return true;
+  if (std::ranges::any_of(queues_.all(), [](const auto& q) { return !q.paused && q.awaited(); })) return true;
   const uint64_t settled = main().settled(), end = queues_.context().log.durable_end();
   if (const uint64_t from = std::max(settled, searched_); first_awaited_ && awaited_ < settled && from < end) {
     const uint64_t found = first_awaited_(from);

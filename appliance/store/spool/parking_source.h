@@ -15,6 +15,7 @@ class ParkingSource final : public port::EventSource {
   const std::string& route() const override { return main().route(); }
   const std::string& target() const override { return main().target(); }
   bool wants_far() const override { return main().wants_far(); }
+  bool awaits_far() const override;
   std::vector<port::OpenStream> open_streams() override;
   port::Pulled next(size_t bytes_max) override;
   void on_ready(port::Task ready) override { main().on_ready(std::move(ready)); }
@@ -74,10 +75,10 @@ class ParkingSource final : public port::EventSource {
  private:
   ParkingSource(LogSourceOptions options, ParkingContext context);
   LogSource& of(StreamId stream);
-  port::Pulled next_of_main(size_t bytes_max);
   port::Pulled next_parked(size_t bytes_max);
 
   const std::function<uint64_t(uint64_t)> first_awaited_;
+  const bool keeps_spares_;
   ParkedQueues queues_;
   bool parked_turn_ = false;
   std::unique_ptr<port::Timer> catching_up_;  // pending: the main stream pauses

@@ -127,6 +127,8 @@ void LogImpl::begin(port::WriteBatch& entries) {
   group.end = end_;
   group.end.next = next_;
   group.active = active_;
+  group.segment_bytes =
+      std::min(options_.segment_bytes, options_.segment_limit ? options_.segment_limit() : UINT64_MAX);
   if (!group.records.empty()) group.leftovers = leftovers_.stage(options_.name, entries);
 }
 
@@ -142,7 +144,7 @@ commit::Growth LogImpl::growth() const {
 /// The segment that the next batch goes to. Those before it are finished.
 Result<LogImpl::Part*> LogImpl::part_for(Group& group, const Pending& record) {
   auto fits = [&](uint64_t end) {
-    return end + kBatchRoom + batch_room(record.block.size()) <= options_.segment_bytes || end <= kRecordsOffset;
+    return end + kBatchRoom + batch_room(record.block.size()) <= group.segment_bytes || end <= kRecordsOffset;
   };
   if (!group.parts.empty() && fits(group.parts.back().end)) return &group.parts.back();
   if (!group.parts.empty()) PH_TRY(finish(group.parts.back()));
@@ -179,7 +181,7 @@ size_t LogImpl::encode_into(Part& part, Group& group, size_t from) {
   for (size_t i = from; i < group.records.size(); ++i) {
     const Pending& p = group.records[i];
     bytes += batch_room(p.block.size());
-    if (i > from && (bytes > kBatchTarget || part.end + bytes > options_.segment_bytes)) break;
+    if (i > from && (bytes > kBatchTarget || part.end + bytes > group.segment_bytes)) break;
     batch.push_back({p.events, p.accepted_at, p.block.view()});
   }
   const Pending& first = group.records[from];

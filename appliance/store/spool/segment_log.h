@@ -41,6 +41,8 @@ struct SegmentLogOptions {
   uint64_t disk_run = 0;           // changes when the disk may have lost unsynced writes; 0: unknown
   WallTime opened_at{};            // the time of a filler
   bool record_per_line = false;    // append() cuts blocks as event::cut_into_lines(), and returns the last sequence
+  /// Returns a lower `segment_bytes` for the next group. Null: there is none.
+  std::function<uint64_t()> segment_limit{};
 };
 
 /// A record for a cursor: an encoded block and its number of events. It covers the positions [first, sequence], which

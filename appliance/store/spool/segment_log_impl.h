@@ -115,6 +115,7 @@ class LogImpl final : public SegmentLog {
     DurableEnd end;                      // before the group; flush() advances it
     std::shared_ptr<port::File> active;  // active_ when it began
     Leftovers::Sizes leftovers;          // to clean up
+    uint64_t segment_bytes = 0;
     bool cleaned = false;
     bool touched = false;  // flush() was called
   };

@@ -1,0 +1,152 @@
+#include "node/spare_limits.h"
+
+#include <algorithm>
+#include <utility>
+
+namespace ph::node {
+namespace {
+
+constexpr Duration kSpareCheck = 1s;
+constexpr Duration kTightCheck = 200ms;
+constexpr uint64_t kSteps = 8;  // checks while the logs grow by the budget
+constexpr uint64_t kSegmentsPerDisk = 32;
+constexpr uint64_t kSegmentMin = 256 * 1024;
+
+uint64_t half_above(uint64_t amount, uint64_t kept) {
+  return (amount - std::min(amount, kept)) / 2;
+}
+
+}  // namespace
+
+SpareLimits::SpareLimits(Parts parts) : parts_(std::move(parts)), timer_(parts_.ports.loop.make_timer()) {
+  if (parts_.agent && !parts_.settings.agent->dir.empty()) {
+    for (const port::EventSource* source : parts_.agent->sources()) agent_targets_.push_back(source->target());
+    const std::string& directory = parts_.settings.agent->dir;
+    port::Files& files = parts_.ports.source_files ? *parts_.ports.source_files : parts_.ports.files;
+    const auto sources = files.stat(directory), data = parts_.ports.files.stat(parts_.reserve.directory());
+    if (!sources || !*sources || !data || !*data || (*sources)->device != (*data)->device)
+      source_disk_ = std::make_unique<commit::DiskReserve>(parts_.ports.loop, files, directory,
+                                                           parts_.settings.node.disk_reserve.value);
+  }
+  for (const RouteQueue& queue : parts_.queues.routes()) {
+    if (!queue.log) continue;
+    watches_.push_back(queue.log->watch([this, &queue, end = queue.log->end_byte()]() mutable {
+      const uint64_t grown = queue.log->end_byte() - std::exchange(end, queue.log->end_byte());
+      if (!any_ && parts_.queues.segment_limit == UINT64_MAX) return;
+      may_grow_ -= std::min(may_grow_, grown);
+      if (may_grow_ == 0) apply_soon();
+      if (any_ && queue.bytes_max > 0) apply_size_max(queue);
+    }));
+  }
+  parts_.queues.on_spare = [this] { apply_soon(); };
+  parts_.reserve.free_spare_copies = [this](uint64_t refused) {
+    refused_ = refused;
+    if (any_) apply();
+    refused_ = 0;
+  };
+  apply_soon();
+}
+
+SpareLimits::~SpareLimits() {
+  parts_.queues.on_spare = [] {};
+  parts_.reserve.free_spare_copies = nullptr;
+  parts_.reserve.set_spare_copies(0, 0);
+}
+
+void SpareLimits::apply_soon() {
+  if (!std::exchange(soon_, true)) timer_->start({}, [this] { apply(); });
+}
+
+void SpareLimits::add_logs(const spool::ParkingSource& source, Logs& to) {
+  const auto add = [&](spool::LogRetention* retention) {
+    if (!retention || !retention->has_spare()) return;
+    auto known = std::ranges::find(to, retention, &Log::retention);
+    if (known == to.end()) known = to.insert(known, Log{retention, {}});
+    known->targets.push_back(source.target());
+  };
+  add(&source.queues().context().retention);
+  for (const auto& parked : source.queues().all()) add(parked.retention.get());
+}
+
+bool SpareLimits::may_free(const std::vector<std::string>& targets) const {
+  // Each one is asked, so that they all begin to resend.
+  return std::ranges::count_if(targets, std::not_fn(std::cref(parts_.may_free))) == 0;
+}
+
+void SpareLimits::apply() {
+  soon_ = false;
+  timer_->cancel();
+  for (const RouteQueue& queue : parts_.queues.routes())
+    if (queue.log && queue.bytes_max > 0) apply_size_max(queue);
+  Logs logs;
+  for (const spool::ParkingSource* source : parts_.queues.sources()) add_logs(*source, logs);
+  agent::Agent* const agent = parts_.agent && parts_.agent->spare_files().spare_files > 0 ? parts_.agent : nullptr;
+  any_ = !logs.empty() || agent;
+  // Segments stay small after the last copy is gone. A large one would take all later copies with it.
+  if (!logs.empty() || parts_.queues.segment_limit != UINT64_MAX)
+    if (const auto space = parts_.reserve.usable())
+      parts_.queues.segment_limit = may_grow_ = std::max(space->available / kSegmentsPerDisk, kSegmentMin);
+  if (!any_) return parts_.reserve.set_spare_copies(0, 0);
+  uint64_t budget = apply_disk(parts_.reserve, std::move(logs), source_disk_ ? nullptr : agent);
+  may_grow_ = std::max(budget / kSteps, kSegmentMin);
+  if (source_disk_ && agent) budget = std::min(budget, apply_disk(*source_disk_, {}, agent));
+  timer_->start(budget < limits::kSegmentBytes * kSteps ? kTightCheck : kSpareCheck, [this] { apply(); });
+}
+
+void SpareLimits::apply_size_max(const RouteQueue& queue) {
+  Logs logs;
+  for (const auto& source : queue.sources) add_logs(*source, logs);
+  const auto exceeded = [&] {
+    uint64_t bytes = queue.log->stats().bytes + queue.log->pending_bytes();
+    for (const auto& source : queue.sources)
+      for (const auto& parked : source->queues().all()) bytes += parked.log ? parked.log->stats().bytes : 0;
+    return bytes > queue.bytes_max;
+  };
+  for (const Log& log : logs)
+    while (log.retention->has_spare() && exceeded() && may_free(log.targets)) log.retention->free_spare();
+}
+
+/// Returns the bytes that spare copies may have on this disk.
+uint64_t SpareLimits::apply_disk(commit::DiskReserve& disk, Logs logs, agent::Agent* agent) {
+  const auto of_files = [&] { return agent ? agent->spare_files() : agent::SpareFiles{}; };
+  const auto bytes_of = [](const Log& log) { return log.retention->spare().spare_bytes; };
+  const auto bytes = [&] {
+    uint64_t sum = of_files().spare_bytes;
+    for (const Log& log : logs) sum += bytes_of(log);
+    return sum;
+  };
+  const uint64_t before = bytes();
+  disk.set_spare_copies(before, of_files().spare_files);
+  const auto space = disk.space_without_spare_copies();
+  if (!space) return UINT64_MAX;
+  const uint64_t reserve = disk.reserve_of(*space), inodes_kept = commit::DiskReserve::inodes_of(*space);
+  const uint64_t inodes = space->inodes == 0 ? UINT64_MAX : half_above(space->inodes_available, 2 * inodes_kept);
+  const uint64_t budget = inodes == 0 ? 0 : half_above(space->available, 2 * reserve + refused_);
+  const bool urgent = space->available < before + refused_ + reserve + reserve / 2 ||
+                      (space->inodes > 0 && space->inodes_available < of_files().spare_files + inodes_kept * 3 / 2);
+
+  const uint64_t files_max = agent ? std::min<uint64_t>(inodes, agent->spare_files_max()) : 0;
+  const auto exceeded = [&] { return budget == 0 || bytes() > budget; };
+  const bool frees_files = of_files().spare_files > 0 && (exceeded() || of_files().spare_files > files_max) &&
+                           (may_free(agent_targets_) || urgent);
+  while (frees_files && of_files().spare_files > files_max) agent->free_spare();
+  std::vector<const Log*> freeable;
+  for (const Log& log : logs)
+    if (exceeded() && (may_free(log.targets) || urgent)) freeable.push_back(&log);
+  // The largest holder goes first, so that a busy route does not displace the copies of a quiet one.
+  while (exceeded()) {
+    std::erase_if(freeable, [](const Log* log) { return !log->retention->has_spare(); });
+    const auto largest = std::ranges::max_element(freeable, {}, [&](const Log* log) { return bytes_of(*log); });
+    const bool has_files = frees_files && of_files().spare_files > 0;
+    if (has_files && (freeable.empty() || of_files().spare_bytes >= bytes_of(**largest)))
+      agent->free_spare();
+    else if (!freeable.empty())
+      (*largest)->retention->free_spare();
+    else
+      break;
+  }
+  disk.set_spare_copies(bytes(), of_files().spare_files);
+  return budget;
+}
+
+}  // namespace ph::node
