@@ -51,7 +51,9 @@ class Ledger:
         """before, after: the events on the victim's disk. The rules are those of docs/guarantees.md, "A lost disk"."""
         for event in self.events:
             at_origin = event.machine == victim.name and not (self.plan.far and event.category == "mqtt")
-            only_required_copy = event.number in before and (not self.plan.far or victim.group.target == "files")
+            # A tailed log gets no spare copy, and a run does not last the hour after which a silent relay is given up.
+            unrepaired = not self.plan.far and (event.category in ("tail", "pods") or self.plan.accident == "removal")
+            only_required_copy = event.number in before and (unrepaired or victim.group.target == "files")
             if event.number not in after and (at_origin or only_required_copy):
                 event.destroyed.update(self.plan.ends(victim.group.name))
 

@@ -32,8 +32,8 @@ std::optional<Excuse> disk_excuse(const Deployment& plan, const DiskLoss& loss, 
   if (std::ranges::any_of(loss.spooled, passed_on)) return std::nullopt;
   const bool far = plan.group_of(event.host).far;
   if (event.host == plan.victim && !(far && event.input == InputKind::mqtt)) return Excuse::origin_disk;
-  if (!far && loss.before.contains(number)) return Excuse::relay_disk;
-  return std::nullopt;
+  if (far || !loss.before.contains(number)) return std::nullopt;
+  return plan.groups[struck].republishes ? Excuse::origin_disk : Excuse::relay_disk;
 }
 
 }  // namespace
@@ -50,8 +50,17 @@ void excuse_by_policy(DeliveryLedger& ledger, const Deployment& plan, size_t eve
 void excuse_by_accident(DeliveryLedger& ledger, const Deployment& plan, const DiskLoss& loss) {
   for (size_t n = 0; n < ledger.events().size(); ++n)
     for (size_t d = 0; d < plan.destinations.size(); ++d)
-      if (const auto why = disk_excuse(plan, loss, n, ledger.events()[n], plan.destinations[d]))
-        ledger.excuse(n, d, *why);
+      if (const auto why = disk_excuse(plan, loss, n, ledger.events()[n], plan.destinations[d])) {
+        if (why == Excuse::relay_disk) ledger.lose_at_relay(n, d);
+        if (why != Excuse::relay_disk || ledger.events()[n].log_gone) ledger.excuse(n, d, *why);
+      }
+}
+
+void excuse_by_deleted_log(DeliveryLedger& ledger, const EventCopies& lines) {
+  for (const auto& [n, copies] : lines) {
+    ledger.lose_log(n);
+    for (const size_t d : ledger.events()[n].lost_at_relay) ledger.excuse(n, d, Excuse::relay_disk);
+  }
 }
 
 }  // namespace ph::sim

@@ -3,8 +3,11 @@
 //
 //   filter            `route.filter` of its origin drops it
 //   queue_policy      each of its paths has a spool that drops, and it was produced before the faults had ended
-//   origin_disk       its origin lost it before a later node of the path had it. Not for MQTT with `ack = "far"`
-//   relay_disk        the same for a node on each of its paths that do not drop. Not with `ack = "far"`
+//   origin_disk       its origin lost it before a later node of the path had it. Not for MQTT with `ack = "far"`.
+//                     A site that publishes a message is its origin for the further sites
+//   relay_disk        the same for a node on each of its paths that do not drop, if the event is a line of a tailed log
+//                     that is deleted or compressed. Not with `ack = "far"`. No disk is short here, so spare copies are
+//                     given up only at the limit of a spool that drops
 //   destination_disk  the node that writes it to files had it, and lost it
 //   no_route          it is a message of the shared topics, and was published before the edge had a route for them
 #pragma once
@@ -24,6 +27,9 @@ struct DiskLoss {
   EventCopies after;                      // at the victim
   std::map<size_t, EventCopies> spooled;  // committed to the spools of other hosts, by host
 };
+
+/// Call it when a tailed log with these lines is deleted or compressed.
+void excuse_by_deleted_log(DeliveryLedger& ledger, const EventCopies& lines);
 
 void excuse_by_accident(DeliveryLedger& ledger, const Deployment& plan, const DiskLoss& loss);
 

@@ -37,6 +37,8 @@ struct LedgerEvent {
   bool noise = false;
   bool acknowledged = false;
   std::map<size_t, std::set<Excuse>> excuses;  // by destination
+  std::set<size_t> lost_at_relay{};            // destinations for which its origin has to send it again
+  bool log_gone = false;
 };
 
 struct Flow {
@@ -76,6 +78,8 @@ class DeliveryLedger {
   /// Credits the event to the present node of its host, which may be another one than at produce().
   void move_to_present_life(size_t event) { events_[event].life = life_[events_[event].host]; }
   void excuse(size_t event, size_t destination, Excuse why) { events_[event].excuses[destination].insert(why); }
+  void lose_at_relay(size_t event, size_t destination) { events_[event].lost_at_relay.insert(destination); }
+  void lose_log(size_t event) { events_[event].log_gone = true; }
   /// Adds the further events of a run that had the same ones so far.
   void continue_with(const DeliveryLedger& later) { events_ = later.events_; }
   /// Records that the host has another disk. The next start tells its node id.

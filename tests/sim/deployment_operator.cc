@@ -35,6 +35,10 @@ void Operator::begin() {
     later(world_.between(1s, from + length), [this] { rename_route(random_.below(stage_.hosts.size())); });
     later(world_.between(1s, from + length), [this] { deny(world_.between(2s, 15s)); });
   }
+  if (stage_.plan.restarts > 0)
+    later(from, [this] {
+      restart_often(random_.chance(0.5) ? 0 : random_.below(stage_.hosts.size()), stage_.plan.restarts);
+    });
   if (stage_.plan.wrong_clocks) step_clocks(from + length);
   if (stage_.plan.accident == Accident::resume)
     return later(std::chrono::seconds(stage_.plan.resume_second + 1), [] {});
@@ -103,10 +107,15 @@ void Operator::misaddress(size_t host, Duration how_long) {
 void Operator::routine() {
   const size_t host = random_.chance(0.3) ? 0 : random_.below(stage_.hosts.size());
   if (random_.chance(0.5)) return take_down(host, world_.between(0s, 3s), random_.chance(0.5));
-  const size_t key = random_.below(kKeyNames.size());
+  const size_t key = stage_.plan.defaults ? static_cast<size_t>(Key::unused_route) : random_.below(kKeyNames.size());
   std::set<Key>& changed = stage_.plan.hosts[host].changed;
   if (changed.erase(static_cast<Key>(key)) == 0) changed.insert(static_cast<Key>(key));
   reload(host, std::string("another ") + kKeyNames[key]);
+}
+
+void Operator::restart_often(size_t host, size_t times) {
+  take_down(host, world_.between(1ms, 20ms), random_.chance(0.2));
+  if (times > 1) later(world_.between(30ms, 300ms), [this, host, times] { restart_often(host, times - 1); });
 }
 
 void Operator::rename_route(size_t host) {

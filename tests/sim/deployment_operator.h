@@ -40,6 +40,7 @@ class Operator {
   void cut_off(size_t host, Duration how_long);
   void misaddress(size_t host, Duration how_long);
   void routine();
+  void restart_often(size_t host, size_t times);
   void rename_route(size_t host);
   void deny(Duration how_long);
   void add_shared_route();

@@ -1,6 +1,7 @@
 #include "sim/deployment_plan.h"
 
 #include <algorithm>
+#include <iterator>
 
 namespace ph::sim {
 namespace {
@@ -106,12 +107,33 @@ void add_operations(Deployment& plan, Random& random) {
   plan.repairs = random.chance(0.5);
 }
 
+void use_defaults(Deployment& plan, Random& random) {
+  plan.defaults = true;
+  std::vector<size_t> relays;
+  for (size_t i = 0; i < plan.groups.size(); ++i) {
+    Group& group = plan.groups[i];
+    group.far = group.strict = group.filters = false;
+    group.policy = QueuePolicy::block;
+    if (i > 0 && !group.next.empty() && !plan.reaches(group.next[0], i) &&
+        !group.targets.contains(TargetKind::subscriber))
+      std::ranges::copy(plan.hosts_of(i), std::back_inserter(relays));
+  }
+  if (random.chance(0.04)) plan.restarts = 200 + random.below(100);
+  if (relays.empty()) return;
+  const size_t relay = relays[random.below(relays.size())];
+  const bool keeps_machines = plan.accident >= Accident::wipe && plan.accident <= Accident::rollback;
+  if (keeps_machines && random.chance(0.6)) plan.victim = relay;
+  if (const size_t behind = plan.group_of(relay).next[0]; random.chance(0.2) && !plan.sends_to(0, behind))
+    plan.groups[0].next.push_back(behind);
+}
+
 Deployment Deployment::shared_paths() const {
   Deployment paths{.hosts = hosts, .accident = accident, .victim = victim};
   for (size_t i = 0; i < groups.size(); ++i) {
     Group path{.name = groups[i].name, .next = groups[i].next, .shares = groups[i].shares};
     if (groups[i].mirrors) path.next.push_back(0);
     if (path.shares && !path.next.empty()) path.inputs = {InputKind::mqtt};
+    path.republishes = !path.inputs.empty();
     // A subscription is lost with its disk, so a site with the accident is judged only by its retained values.
     if (path.shares && !strikes(i)) paths.destinations.push_back({i, TargetKind::subscriber});
     paths.groups.push_back(std::move(path));
@@ -169,6 +191,8 @@ std::string Deployment::to_string() const {
     if (group.mirrors) out += ", mirrors them to the edge";
     out += "\n";
   }
+  if (defaults) out += "default settings\n";
+  if (restarts > 0) out += std::to_string(restarts) + " restarts in a row\n";
   if (envelopes) out += "envelopes\n";
   if (wrong_clocks) out += "wrong clocks\n";
   return out + "accident: " + name_of(accident) + (accident == Accident::none ? "" : " of " + hosts[victim].name) +

@@ -66,9 +66,10 @@ struct Group {
   bool filters = false;  // drops kNoise and masks kSecret
   QueuePolicy policy = QueuePolicy::block;
   size_t pods = 2;
-  uint32_t workers = 1;  // of its broker
-  bool shares = false;   // its brokers are a site of the shared topics (deployment_sites.h)
-  bool mirrors = false;  // it sends the shared topics back to the edge, over a link of its own
+  uint32_t workers = 1;      // of its broker
+  bool shares = false;       // its brokers are a site of the shared topics (deployment_sites.h)
+  bool mirrors = false;      // it sends the shared topics back to the edge, over a link of its own
+  bool republishes = false;  // in shared_paths(): a site whose route takes the messages that it publishes
 };
 
 /// The first level of the topics that the sites share, and the category of their messages.
@@ -112,6 +113,8 @@ struct Deployment {
   bool wrong_clocks = false;
   bool envelopes = false;  // files and HTTP servers get the id of each event
   bool repairs = false;    // the operator also renames routes, and servers deny requests for a while
+  bool defaults = false;   // no key changes how events are acknowledged, kept or sent
+  size_t restarts = 0;     // of one machine, in a row
 
   const Group& group_of(size_t host) const { return groups[hosts[host].group]; }
   std::vector<size_t> hosts_of(size_t group) const;
@@ -138,6 +141,10 @@ void add_sites(Deployment& plan, Random& random);
 
 /// Draws the envelopes and the repairs. All else stays as it is.
 void add_operations(Deployment& plan, Random& random);
+
+/// Resets the drawn settings to their defaults. Also draws a second path, a series of restarts, and moves some
+/// accidents to a relay.
+void use_defaults(Deployment& plan, Random& random);
 
 /// Returns the content of queues.json for the latest rename of a host.
 std::string queue_decisions_of(const Deployment& plan, size_t host);

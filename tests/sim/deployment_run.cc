@@ -35,6 +35,7 @@ const std::vector<std::string>& DeploymentRun::run() {
   if (complaints_.empty() && !operator_.done()) complain("the operator does not finish");
   stage_.faults = false;
   stage_.note("the faults have ended");
+  if (stage_.plan.accident == Accident::removal) give_up_removed_machine();
   await_delivery();
   check_sites();
   if (std::ranges::any_of(stage_.plan.groups, [](const Group& group) { return group.policy != QueuePolicy::block; }))
@@ -127,6 +128,17 @@ std::vector<std::string> DeploymentRun::outstanding() const {
       out.push_back("never acknowledged: " + stage_.plan.hosts[source.host].name + " " + name_of(source.kind));
   if (sites_) std::ranges::move(sites_->outstanding(), std::back_inserter(out));
   return out;
+}
+
+/// Spare copies are sent again when the address of their relay is removed, or after an hour without it.
+void DeploymentRun::give_up_removed_machine() {
+  for (int second = 0; second < 2 * kReconnectSeconds; ++second) {
+    pass_second();
+    if (second % 2 == 1 && outstanding().empty()) return;
+  }
+  if (sites_) return operator_.retire_machine();  // their messages would expire in an hour
+  stage_.note("an hour passes");
+  stage_.world.run_for(1h);
 }
 
 void DeploymentRun::await_delivery() {

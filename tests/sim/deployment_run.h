@@ -56,6 +56,7 @@ class DeploymentRun {
   void produce();
   std::vector<std::string> outstanding() const;
   void await_delivery();
+  void give_up_removed_machine();
   void check_ids();
   void check_sites();
 

@@ -14,14 +14,24 @@ namespace {
 
 constexpr const char* kDeploymentCommand = "tools/dev sim --deployments --seed ";
 constexpr uint64_t kSampleSeeds = 100;
+// One wiped edge can leave six audit rows without an answer, which is 2 % of the rows of 100 seeds.
+constexpr uint64_t kDeliverySeeds = 200;
 constexpr uint64_t kUnansweredPercentMax = 5;
 constexpr uint64_t kRowsForShare = 250;  // fewer rows, as of a single seed, have no meaningful share
 
-Deployment deployment_of(uint64_t seed, bool with_sites = true) {
+Deployment drawn_deployment(uint64_t seed, bool with_sites = true) {
   Random random(seed ^ 0xDE9107);
   Deployment plan = random_deployment(random);
   if (with_sites) add_sites(plan, random);
   if (with_sites) add_operations(plan, random);
+  return plan;
+}
+
+/// Eight seeds of fifteen have the default timers, and default settings too.
+Deployment deployment_of(uint64_t seed) {
+  Deployment plan = drawn_deployment(seed);
+  Random random(seed ^ 0xDEFA17);
+  if (World(seed).default_timers && seed % 5 != 0) use_defaults(plan, random);
   return plan;
 }
 
@@ -40,7 +50,7 @@ std::map<Flow, FlowCounts> run_seed(uint64_t seed, Deployment plan, std::map<std
 
 TEST(Deployments, each_acknowledged_event_arrives) {
   std::map<std::string, uint64_t> totals;
-  for_each_seed(kDeploymentCommand, seed_range(number_from("PH_SIM_SEEDS", kSampleSeeds)), [&](uint64_t seed) {
+  for_each_seed(kDeploymentCommand, seed_range(number_from("PH_SIM_SEEDS", kDeliverySeeds)), [&](uint64_t seed) {
     for (const auto& [flow, counts] : run_seed(seed, deployment_of(seed), totals)) {
       totals["arrived"] += counts.arrived;
       totals["lost"] += counts.lost;
@@ -103,7 +113,7 @@ TEST(Deployments, seeds_that_once_failed) {
   for (const uint64_t seed : kSeeds)
     if (number_from("PH_SIM_SEED", seed) == seed)
       for_each_seed(kDeploymentCommand, {seed, seed + 1}, [&](uint64_t) {
-        Deployment plan = deployment_of(seed, false);
+        Deployment plan = drawn_deployment(seed, false);
         for (const bool short_timers : {true, false}) {
           plan.short_timers = short_timers;
           run_seed(seed, plan, totals);
@@ -148,7 +158,7 @@ TEST(Deployments, seeds_with_sites_that_once_failed) {
   for (const uint64_t seed : kSeeds)
     if (number_from("PH_SIM_SEED", seed) == seed)
       for_each_seed(kDeploymentCommand, {seed, seed + 1},
-                    [&](uint64_t) { run_seed(seed, deployment_of(seed), totals); });
+                    [&](uint64_t) { run_seed(seed, drawn_deployment(seed), totals); });
 }
 
 TEST(Deployments, the_sample_has_each_input_target_and_accident) {
@@ -164,6 +174,25 @@ TEST(Deployments, the_sample_has_each_input_target_and_accident) {
   EXPECT_EQ(inputs.size(), kInputNames.size());
   EXPECT_EQ(targets.size(), kTargetNames.size());
   EXPECT_EQ(accidents.size(), kAccidentNames.size());
+}
+
+TEST(Deployments, half_of_the_sample_has_default_settings) {
+  uint64_t defaults = 0, lost_relays = 0, two_paths = 0, restarts = 0;
+  for (uint64_t seed = 1; seed <= kSampleSeeds; ++seed) {
+    const Deployment plan = deployment_of(seed);
+    if (!plan.defaults) continue;
+    ++defaults;
+    const Group& victim = plan.group_of(plan.victim);
+    const bool loses_disk = plan.accident != Accident::none && plan.accident < Accident::clone;
+    lost_relays += loses_disk && plan.hosts[plan.victim].group > 0 && !victim.next.empty();
+    const std::vector<size_t>& next = plan.groups[0].next;
+    two_paths += next.size() > 1 && plan.reaches(next.front(), next.back());
+    restarts += plan.restarts > 0;
+  }
+  EXPECT_GE(2 * defaults, kSampleSeeds);
+  EXPECT_GE(lost_relays, 5U);
+  EXPECT_GE(two_paths, 3U);
+  EXPECT_GE(restarts, 1U);
 }
 
 TEST(Deployments, the_sample_has_each_kind_of_site) {

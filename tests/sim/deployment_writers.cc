@@ -9,6 +9,7 @@
 #include <map>
 
 #include "base/compression.h"
+#include "sim/deployment_excuses.h"
 #include "sim/deployment_producers.h"
 
 namespace ph::sim {
@@ -138,6 +139,7 @@ class LogWriter final : public FileWriter {
 
   void compress(const std::string& path) {
     stage.note(node.name() + " compresses " + path);
+    excuse_by_deleted_log(stage.ledger, find_events(files.content(path)));
     files.append(path + ".gz", gzip(files.content(path)));
     announce(path + ".gz");
     files.unlink(path).value();
@@ -146,6 +148,7 @@ class LogWriter final : public FileWriter {
 
   void remove(const std::string& path) {
     stage.note(node.name() + " deletes " + path);
+    if (!path.ends_with(".gz")) excuse_by_deleted_log(stage.ledger, find_events(files.content(path)));
     files.unlink(path).value();
     announce(path);
     const std::string pod = path.substr(0, path.rfind('/'));

@@ -308,6 +308,7 @@ void EventPlane::fault_of_node(Node& node) {
 }
 
 void EventPlane::full_disk(Node& node) {
+  edge_was_full_ = edge_was_full_ || node.has_agent();
   node.files().capacity = node.files().used() + world_.random().below(20'000);
   world_.after(world_.between(100ms, 8s), nullptr, [&node] { node.files().capacity = UINT64_MAX; });
 }

@@ -155,6 +155,7 @@ class EventPlane {
   std::set<std::string> power_cut_edges_;
   bool faults_on_ = false;
   bool loading_ = false;
+  bool edge_was_full_ = false;
   uint64_t crashes_ = 0;
   uint64_t surplus_ = 0;
 };

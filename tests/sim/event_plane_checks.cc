@@ -124,7 +124,9 @@ void EventPlane::check_files() {
   for (const std::string& token : acknowledged_)
     if (!everywhere.contains(token)) complain("acknowledged message lost: " + token);
   for (const auto& [token, count] : everywhere) surplus_ += count - 1;
-  if (shape_.patient && !shape_.forgets && power_cut_edges_.empty() && maybe > 0)
+  // Before a full edge frees the spare copies of an unreachable relay, it sends them to another one.
+  const uint64_t rescued = edge_was_full_ && shape_.relays > 1 ? maybe_duplicates("e") : 0;
+  if (shape_.patient && !shape_.forgets && power_cut_edges_.empty() && maybe > rescued)
     complain(std::to_string(maybe) + " counted as maybe_duplicate, and nothing went elsewhere unasked");
   if (surplus_ > maybe)
     complain(std::to_string(surplus_) + " lines too many, " + std::to_string(maybe) + " counted as maybe_duplicate");
