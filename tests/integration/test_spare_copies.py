@@ -182,10 +182,10 @@ def test_an_edge_with_a_small_disk_takes_twice_its_size_and_keeps_the_newest(net
         else:
             writers.append_lines(edge.source_dir / f"written/{batch}.log", origin, batch * lines, lines, 1024)
         wait_until(lambda done=batch + 1: edge.total("delivered") == done * lines, 30, edge.status)
-        # A node of any release frees delivered events only when it has stored its cursor.
-        wait_until(lambda: free_bytes(edge.data) > 20 * MIB, 30, edge.status)
+        # A node of any release frees delivered events only when it has stored its cursor. Sessions stop at 24 MiB.
+        wait_until(lambda: free_bytes(edge.data) > 27 * MIB, 30, edge.status)
     assert not alarm_codes(edge)
-    wait_until(lambda: free_bytes(edge.data) > 32 * MIB, 30, edge.status)
+    wait_until(lambda: free_bytes(edge.data) > 30 * MIB, 30, edge.status)  # of about 40, half of 16 is for copies
     lose_disk(relay)
     relay.start()
     dc.start()
