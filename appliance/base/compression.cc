@@ -1,6 +1,6 @@
 #include "base/compression.h"
 
-#define ZLIB_CONST
+#define ZLIB_CONST  // NOLINT(readability-identifier-naming): zlib names it
 #include <zlib.h>
 #include <zstd.h>
 #include <zstd_errors.h>

@@ -36,7 +36,7 @@ struct PackedEvents {
 class RecordPacker {
  public:
   /// `head` has the fields that all blocks share, and the first position.
-  RecordPacker(event::Block head, size_t bytes_expected = 0);
+  explicit RecordPacker(event::Block head, size_t bytes_expected = 0);
 
   /// Adds a record with the positions from position() to `last`. `fields` (event::put_field) replace its own.
   void add(const event::Record& record, ByteView fields, uint64_t last, WallTime accepted_at);

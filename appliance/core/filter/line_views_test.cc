@@ -1,5 +1,6 @@
 #include "core/filter/line_views.h"
 
+#include <fmt/core.h>
 #include <gtest/gtest.h>
 
 #include "base/base64.h"
@@ -20,8 +21,7 @@ constexpr const char* kWordAfterPw = R"(pw=(?P<secret>\w+))";
 TEST(LineViews, a_colour_code_hides_no_text_in_any_of_its_spellings) {
   for (const std::string code :
        {"\x1b[0m", "\x1b[1;31m", "\x1b(B", R"(\u001b[0m)", R"(\\u001B[K)", "#033[0m", R"(\e[0m)"})
-    expect_found(kWordAfterPw, "p" + code + "w=" + code + "a" + code + "b" + code + " z",
-                 "p" + code + "w=" + code + "***" + code + " z");
+    expect_found(kWordAfterPw, fmt::format("p{0}w={0}a{0}b{0} z", code), fmt::format("p{0}w={0}***{0} z", code));
   expect_found(kWordAfterPw, R"({"m":"pw\u001b[0m=a","n":1})", R"({"m":"pw\u001b[0m=***","n":1})");
 }
 

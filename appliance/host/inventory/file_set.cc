@@ -1,5 +1,6 @@
 #include "host/inventory/file_set.h"
 
+#include <fmt/core.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -111,8 +112,10 @@ Result<settings::Outcome> check_staged(const std::string& text, const std::strin
   settings::Outcome out = settings::parse_tree(tree, hostname, std::move(diagnostics));
   io::check_files(out);
   // No key names a list beside a CA, so the check has read the present one instead of its replacement.
-  for (const auto& [name, bytes] : files)
-    std::erase_if(out.diagnostics, [&](const auto& d) { return d.message.starts_with(directory + "/" + name + ": "); });
+  for (const auto& [name, bytes] : files) {
+    const std::string place = fmt::format("{}/{}: ", directory, name);
+    std::erase_if(out.diagnostics, [&](const auto& d) { return d.message.starts_with(place); });
+  }
   for (settings::Diagnostic& d : out.diagnostics)
     for (size_t at = 0; (at = d.message.find(staging.native(), at)) != std::string::npos; at += directory.size())
       d.message.replace(at, staging.native().size(), directory);
