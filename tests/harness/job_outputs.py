@@ -174,7 +174,8 @@ class Link(FarNode):
         self.use(page, addresses=[address])
 
     def origin(self, job):
-        return {**envelope_origin(job), "node": self.node.name}  # the far node does not trust it as a relay
+        proves_its_name = "receiver.link" in job.source.covers
+        return {**envelope_origin(job), "node": job.node_name if proves_its_name else self.node.name}
 
     def arrivals(self, job):
         return [from_envelope(json.loads(line)) for line in self.lines(job.category)]
