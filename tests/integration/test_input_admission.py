@@ -344,7 +344,7 @@ def test_envelopes_of_short_lines_need_little_memory(net, way, form):
     for path in [plain] if plain.is_file() else sorted(plain.glob("a-*")):
         with (gzip.open if "compress" in form else open)(path, "rb") as lines:
             for line in lines:
-                assert line.endswith(b'-%x","payload":1}\n' % position)
+                assert line.endswith(b'","payload":1}\n') and line.split(b"-")[-2] == b"%x" % position
                 position += 2
     assert position == 2 * count
 

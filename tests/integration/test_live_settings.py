@@ -328,7 +328,7 @@ def test_each_key(everything, full):
     assert not wrong, "\n".join(map(str, wrong))
     with_tls = "tls psk tls_profile tls_version_min ca cert key crl client_certificate certificate_as certificate_field"
     for_logins = "allow_anonymous proxy_protocol proxies clientid_prefix username_as_clientid"  # a proxy ends anonymous logins
-    refusing = {f"listener.{name}" for name in f"{with_tls} {for_logins}".split()} - omitted
+    refusing = {f"listener.{name}" for name in f"{with_tls} {for_logins} mountpoint".split()} - omitted
     assert not disconnecting ^ refusing, str(disconnecting ^ refusing)
     node.stop()
 

@@ -60,9 +60,11 @@ def test_each_event_survives_an_outage_of_the_bucket_and_a_lost_disk(net, each_b
     environment = {**os.environ, "PATH": f"{net.program.parent}:{os.environ['PATH']}",
                    "POSTHOUSE_CONFIG": receivers[0].config_path}
 
-    def consume():
-        return subprocess.check_output(["bash", "-eo", "pipefail", "-c", recipe.scripts[0]], cwd=net.folder, env=environment,
-                                       text=True, timeout=patience(300))
+    def consume(script=recipe.scripts[0]):
+        done = subprocess.run(["bash", "-eo", "pipefail", "-c", script], cwd=net.folder, env=environment, text=True,
+                              capture_output=True, timeout=patience(300))
+        assert done.returncode == 0, done.stderr
+        return done
 
     def settled():
         rows = audit(receivers)["data"]
@@ -86,7 +88,11 @@ def test_each_event_survives_an_outage_of_the_bucket_and_a_lost_disk(net, each_b
     counted = sum(one.total("maybe_duplicate") + one.status()["upstreams"][0]["resent"] for one in net.nodes)
     net.stop()
 
-    assert int(consume()) == EVENTS
+    # The edges stay with their receiver, and the first upload from its new disk is a possible gap, as the page says.
+    done = consume(recipe.scripts[0].replace(" --fail-on-gap", ""))
+    gaps = [line for line in done.stderr.splitlines() if "gap:" in line]
+    assert len(gaps) <= 1 and all(f"part-{victim.name}-" in line and "may have been" in line for line in gaps), gaps
+    assert int(done.stdout) == int(consume().stdout) == EVENTS
     with open(net.folder / "clicks.ndjson") as lines:
         numbers = [json.loads(line)["payload"]["n"] for line in lines]
     assert set(numbers) == set(range(EVENTS)) and len(numbers) - EVENTS <= counted

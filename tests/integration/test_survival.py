@@ -50,12 +50,12 @@ def relay_to(net, fra, sin, name="relay"):
                     routes=[{"name": "all", "to": ["fra", "sin"]}])
 
 
-def test_the_lines_of_a_deleted_source_file_arrive_without_their_edge(net):
+def test_lines_that_a_relay_has_acknowledged_arrive_without_their_edge(net):
     far = net.receiver()
     relay = net.relay("relay", [far]).start()
     edge = net.edge("edge", [relay], agent=QUICK_AGENT).start()
     write(edge)
-    wait_until(lambda: edge.status()["agent"]["deleted"] == 1, 30)
+    wait_until(lambda: edge.total("delivered") == 100, 30)
     destroy(edge)
     crash(relay)
     expect(far.start(), {"edge": 100})
