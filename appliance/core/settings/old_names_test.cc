@@ -67,7 +67,7 @@ TEST(OldNames, of_every_key_are_read) {
       EXPECT_THAT(differences(old_text, text(key.name)), testing::IsEmpty()) << "no change of the configuration";
       for (const KeyInfo& other : table.keys) EXPECT_NE(other.name, key.old.name) << "the old name has another meaning";
     }
-  EXPECT_EQ(renamed, 18U);
+  EXPECT_EQ(renamed, 17U);
 }
 
 }  // namespace
