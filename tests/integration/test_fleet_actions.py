@@ -1,4 +1,4 @@
-"""Diagnostics and signed actions (docs/diagnostics.md) with real managers, relays, gateways and agents."""
+"""Diagnostics and signed actions (docs/fleet.md) with real managers, relays, gateways and agents."""
 import json
 import re
 import shutil

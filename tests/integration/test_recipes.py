@@ -129,7 +129,7 @@ def test_an_edge_sends_lines_and_messages_to_a_datacenter(site, recipe):
 
 
 def test_two_brokers_mirror_their_topics(site, recipe):
-    page, dc, shop = recipe(None, "mirroring.md"), site["dc"], site["shop-17"]
+    page, dc, shop = recipe("Link the brokers", "mirroring.md"), site["dc"], site["shop-17"]
     for name, text in zip(("shop-17", "dc"), page.toml, strict=True):
         dc.write(f"{name}.toml", text)
     page.run_next(dc)

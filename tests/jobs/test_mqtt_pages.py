@@ -1,5 +1,5 @@
-"""The pages on Home Assistant, Node-RED, Sparkplug and browsers. A node runs the configuration of each page, and MQTT clients
-do what the page says of those programs."""
+"""docs/clients.md: a node runs the configuration of each section, and MQTT clients do what the page says of Home Assistant,
+Node-RED, Sparkplug and browsers."""
 import base64
 import json
 import os
@@ -7,11 +7,12 @@ import pathlib
 import random
 import subprocess
 import time
+import tomllib
 
 import pytest
 
 from harness import client, readers, tokens, transports, wire
-from harness.job_pages import PageNode, block
+from harness.job_pages import PageNode
 from harness.net import Net
 from harness.node import binary
 from harness.pki import Pki
@@ -23,11 +24,11 @@ NOT_AUTHORIZED, SERVER_BUSY = 0x87, 0x89
 
 
 class Page:
-    """A node with the configuration of a page."""
+    """A node with the configuration of a section."""
 
-    def __init__(self, net, name):
-        self.recipe, self.node, self.passwords = Recipe(None, name), PageNode(net, "gw-17"), {}
-        for table, content in block(name, "listener.bind").items():
+    def __init__(self, net, title):
+        self.recipe, self.node, self.passwords = Recipe(title, "clients.md"), PageNode(net, "gw-17"), {}
+        for table, content in tomllib.loads(self.recipe.toml[0]).items():
             for one in content if isinstance(content, list) else [content]:
                 self.node.take(table + "[]" * isinstance(content, list), one)
         tables = self.node.tables
@@ -76,7 +77,7 @@ def refuses(publisher, topic):
 
 
 def test_home_assistant_discovers_a_sensor_after_a_restart(net):
-    page = Page(net, "home-assistant.md")
+    page = Page(net, "Home Assistant")
     page.node.start()
     page.generate_users()
     page.run(page.recipe.scripts[1], password=page.passwords["hall"])
@@ -93,7 +94,7 @@ def test_home_assistant_discovers_a_sensor_after_a_restart(net):
 
 
 def test_a_flow_of_node_red_gets_the_messages_of_its_absence(net):
-    page = Page(net, "node-red.md")
+    page = Page(net, "Node-RED")
     page.node.start()
     session = {"clean": False, "props": {"session_expiry": 604800}}
     flow = page.connect("node-red", **session)
@@ -107,7 +108,7 @@ def test_a_flow_of_node_red_gets_the_messages_of_its_absence(net):
 
 
 def test_a_sparkplug_host_and_the_archive_get_birth_data_and_death(net):
-    page = Page(net, "sparkplug.md")
+    page = Page(net, "Sparkplug")
     page.node.start()
     page.generate_users()
     topic, payload = "spBv1.0/plant/{}/press-1".format, bytes.fromhex("0880d095ffbc311800")  # a timestamp and a sequence number
@@ -129,7 +130,7 @@ def test_a_sparkplug_host_and_the_archive_get_birth_data_and_death(net):
 
 @pytest.mark.parametrize("origin, shown", [("https://app.example", "sensors/hall 21.5"), ("https://other.example", "403")])
 def test_the_script_of_a_web_page_gets_a_retained_value(net, origin, shown):
-    page, secret = Page(net, "browser.md"), net.random.randbytes(32).hex()
+    page, secret = Page(net, "Browsers"), net.random.randbytes(32).hex()
     page.node.tables["broker"]["jwt"]["secret_file"] = file = net.folder / "jwt.secret"
     file.touch(0o600)
     file.write_text(secret)

@@ -1,5 +1,5 @@
 """A real Sparkplug B edge node at a gateway, and its host application in the datacenter (harness/sparkplug_nodes.js). The
-link between them has the configuration of docs/sparkplug.md."""
+link between them has the configuration of docs/clients.md."""
 import contextlib
 import json
 import random
@@ -21,7 +21,7 @@ def nodes(tmp_path):
     """The datacenter and the gateway. Only the datacenter runs."""
     net = Net(binary(), tmp_path, random.Random())
     issue = Pki(net, "authority").issue
-    here, there = map(tomllib.loads, Recipe("Across a link", "sparkplug.md").toml)
+    here, there = map(tomllib.loads, Recipe("Sparkplug", "clients.md").toml[1:])
     dc = net.node("dc", receiver={"dir": None, **there["receiver"]}, routes=there["route"], listener=True, tls=issue("dc"),
                   broker=BROKER)
     gateway = net.node("shop-17", upstreams={"dc": {**here["upstream"][0], "addresses": [dc.link]}}, routes=here["route"],
