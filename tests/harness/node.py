@@ -213,7 +213,7 @@ class Node:
 
     def rest(self):
         """Brings the node to rest: it completes the work that waits for a timer, such as a shared sync and its
-        acknowledgements (docs/testing.md). Events stay in their queues, so its peers may be down.
+        acknowledgements (TESTING.md). Events stay in their queues, so its peers may be down.
 
         Returns False if the node cannot come to rest: it is frozen or not ready, or its disk hangs or is full. A test may
         still kill such a node, so that is no failure, but the test's output has the cause."""

@@ -1,4 +1,4 @@
-"""Deployments and operators from a seed, with real processes (docs/testing.md, "Generated deployments").
+"""Deployments and operators from a seed, with real processes (TESTING.md, "Generated deployments").
 
   PH_DEPLOYMENT=N            runs this seed instead of the sample
   PH_DEPLOYMENT_SECONDS=N    the duration of the long form

@@ -1,4 +1,4 @@
-"""Each source with each output, as the manual configures them (docs/testing.md, "Jobs").
+"""Each source with each output, as the manual configures them (TESTING.md, "Jobs").
 
 The pairs mostly wait. So the fixture runs all selected ones at once, with a thread and a node for each output, and each test
 only reports the result of its pair."""

@@ -9,7 +9,7 @@ import fnmatch
 
 # Patterns of fnmatch, in which * also matches a slash.
 MANUAL = ("docs/*", "appliance/*/docs/*.md", "ARCHITECTURE.md", "CHANGELOG.md", "CONTRIBUTING.md", "README.md", "SECURITY.md",
-          "images/README.md", "tests/*/README.md")
+          "DESIGN.md", "TESTING.md", "images/README.md", "tests/*/README.md")
 UNIT_TESTS = ("appliance/*_test.cc",)
 # No file imports one of them.
 PROCESS_TESTS = tuple(f"tests/{kind}/test_*.py" for kind in ("integration", "interop", "jobs", "spec", "tools"))
