@@ -9,6 +9,7 @@ import pytest
 from harness.machines import Site
 from harness.node import binary
 from harness.recipes import Recipe
+from harness.restricted_login import ANNA, Appliance
 from harness.sparkplug import BIRTH, Program
 from harness.waiting import wait_until
 
@@ -113,6 +114,30 @@ class Job:
 def test_the_page_has_at_most_six_commands_and_ten_lines_of_toml():
     page = Recipe(None, "shops.md")
     assert len("".join(page.scripts[:2]).splitlines()) <= 6 and len("".join(page.toml + page.blocks["text"]).splitlines()) <= 10
+
+
+def test_appliances_are_connected_over_ssh(site):
+    """The three jobs of the README."""
+    job = Job(site)
+    page, operator = job.page, job.operator
+    for name in (*DATACENTERS, *SHOPS):
+        Appliance(site, name, {"authorized_keys": ANNA})
+    page.scripts = [script.replace("ssh root@", "ssh admin@") for script in page.scripts]
+    page.run_next(operator)
+    operator.write("fleet-fra/gateways.csv", page.blocks["csv"][0])
+    with open(operator.home / "fleet-fra/fleet.toml", "a") as out:
+        out.write(page.blocks["text"][0])
+    page.run_next(operator)
+    for shop in SHOPS:
+        job.start_agent(shop)
+    job.wait_done()
+    job.wait_verified("shop-1")
+    page.run_next(operator)
+    command, shown = page.blocks["console"][0].removeprefix("$ ").split("\n", 1)
+    for name in DATACENTERS:
+        def read(name=name):
+            return operator.attempt(command.replace("root@sin", f"admin@{name}"))
+        wait_until(lambda: read().stdout == shown, 60, lambda: str(read()), step=0.5)
 
 
 def test_shops_reach_two_datacenters_for_ten_years(site):
