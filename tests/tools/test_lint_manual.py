@@ -45,6 +45,14 @@ def test_a_name_that_does_not_exist_is_a_fault(faults, text, fault):
     assert [found.split(": ", 1)[1] for found in faults(text + "\n")] == [fault]
 
 
+def test_only_the_page_of_upgrades_names_releases(faults):
+    readme, text = "0.4.0 [a](docs/a.md) [b](docs/upgrade.md)", "Since 0.4.0.\n```sh\ntar -xf p_0.10.1_x.tar\n```\nRelease 1.0.0\n"
+    assert faults(readme, a=text, upgrade=text) == [
+        f"docs/a.md:{line}: names the release {name}; move that to upgrade.md or the changelog"
+        for line, name in ((1, "0.4.0"), (3, "0.10.1"), (5, "1.0.0"))]
+    assert faults(readme, a="0.0.0.0:1883, 10.0.0.1, 0.4 s, MQTT 3.1.1\n```console\nshop-17 0.5.0\n```\n", upgrade="") == []
+
+
 def test_names_that_exist_and_other_text_pass(faults):
     assert faults("posthouse carries `node.crt`, `posthouse users`, `posthouse status --check` and `[[broker.acl]]`.\n"
                   '```toml\n[[route]]\nto = [{ mqtt = "a" }]\n```\n```sh\nchgrp posthouse file\n```\n') == []

@@ -3,7 +3,7 @@
   floors and headers   includes follow appliance/floors.toml
   clocks, names, text  conventions that have a pattern
   documents            every named Markdown file exists; ARCHITECTURE.md names each room, and functions that exist
-  manual               the README reaches each page; each link, verb, flag and key in a page exists
+  manual               the README reaches each page; each link, verb, flag and key in a page exists; no task names a release
   classes              a class above the limits has its size in appliance/large_classes.toml, and does not grow
   disk formats         code takes prefixes and versions from the table of stored records, whose released rows stay
   language             comments and documents name their subject: at most 3 vague words per 1,000 in a changed file

@@ -1,4 +1,5 @@
 """Checks the Markdown pages: each link has its target, the README reaches each page, and each verb, flag and key exists.
+A page of a task describes the present product, so it names no release.
 
 The verbs come from docs/reference/commands.md and the keys from config/posthouse.toml. A test compares both with the program.
 """
@@ -18,6 +19,8 @@ LINK = re.compile(r'\]\(([^)\s]+)\)|<img src="([^"]+)"')
 # The program at the start of a command, also behind ssh or in a pipe, with the rest of that command.
 CALL = re.compile(r"(?:^\s*|[$|;&('\"] *|@\S+ |\b(?:sudo|until|do) )posthouse ([a-z][^|;&#<>'\")\n]*)", re.M)
 KEY = re.compile(r"[a-z_]+(?:\.[a-z_0-9]+)+")
+TASK_PAGE = re.compile(r"docs/(?!upgrade\.md)[^/]+")
+RELEASE = re.compile(r"(?:(?<![\d.])0|(?<=[Rr]elease )\d+)\.\d+\.\d+(?!\.?\d)")
 FILE_ENDINGS = {"md", "h", "cc", "py", "toml", "sock", "service", "key", "crt", "csr", "journal", "damaged", "log", "example",
                 "xz"}
 # Verbs that the help hides, and flags that each verb accepts.
@@ -82,9 +85,15 @@ def name_faults(names: Names, text: str) -> Iterator[tuple[int, str]]:
             yield span.start(), names.key_fault(key[0])
 
 
-def without_blocks(text: str) -> str:
-    """Replaces the fenced blocks by spaces, so that offsets stay."""
-    return FENCE.sub(lambda block: re.sub(r"[^\n]", " ", block[0]), text)
+def release_faults(text: str) -> Iterator[tuple[int, str]]:
+    """The output of a command may show a version."""
+    for release in RELEASE.finditer(without_blocks(text, "console")):
+        yield release.start(), f"names the release {release[0]}; move that to upgrade.md or the changelog"
+
+
+def without_blocks(text: str, language: str | None = None) -> str:
+    """Replaces the fenced blocks, or those of one language, by spaces, so that offsets stay."""
+    return FENCE.sub(lambda block: re.sub(r"[^\n]", " ", block[0]) if language in (None, block[1]) else block[0], text)
 
 
 def anchors(text: str) -> set[str]:
@@ -105,6 +114,8 @@ def check(root: pathlib.Path, files: list[str]) -> list[str]:
     names, faults = Names(root), []
     for page, text in pages.items():
         found = list(name_faults(names, text))
+        if TASK_PAGE.fullmatch(page):
+            found += release_faults(text)
         for offset, target, anchor in links(page, text):
             if not (root / target).exists():
                 found.append((offset, f"links to {target}, which does not exist"))
