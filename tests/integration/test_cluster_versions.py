@@ -1,5 +1,5 @@
 """The recorded data directories of each release's cluster, and the frames of the previous release, without their programs
-(appliance/service/cluster/docs/versions.md)."""
+(appliance/service/link/docs/releases.md)."""
 from harness import previous, recorded_cluster
 import pytest
 

@@ -1,4 +1,4 @@
-"""The real program of the previous release and this one in one cluster (appliance/service/cluster/docs/versions.md)."""
+"""The real program of the previous release and this one in one cluster (appliance/service/link/docs/releases.md)."""
 import itertools
 import os
 import shutil

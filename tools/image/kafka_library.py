@@ -1,6 +1,6 @@
 """The librdkafka of images, container and portable archive: a pinned package of a later Debian suite.
 
-The version of Debian 13 crashes the node. appliance/service/kafka/docs/library_version.md has the decision.
+The version of Debian 13 crashes the node. appliance/service/kafka/docs/README.md has the decision.
 """
 import hashlib
 import pathlib

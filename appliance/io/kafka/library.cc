@@ -9,7 +9,7 @@ uint32_t kafka_library_version() {
   return static_cast<uint32_t>(rd_kafka_version());
 }
 
-// service/kafka/docs/library_version.md describes both crashes.
+// service/kafka/docs/README.md describes both crashes.
 std::optional<std::string> kafka_library_crashes(uint32_t version) {
   constexpr uint32_t kTopicIdsSince = 0x02040000;
   constexpr uint32_t kRepairedSince = 0x020a0000;
