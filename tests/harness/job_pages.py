@@ -36,6 +36,26 @@ def block(page, *wanted, without=()):
     raise AssertionError(f"{page} has no example with {wanted}")
 
 
+def combined(tables, example):
+    """Returns a configuration with an example added, as a reader would add it. An entry replaces the one with its name or
+    address, and a default route the default route. [[route.filter]] alone belongs to the last [[route]]."""
+    def replaces(key, new, old):
+        selects = {"categories", "topics"} & {*new, *old}
+        return key == "route" and not selects or any(name in new and new[name] == old.get(name) for name in ("name", "bind"))
+
+    result = copy.deepcopy(tables)
+    for key, new in copy.deepcopy(example).items():
+        old = result.get(key)
+        if isinstance(old, dict):
+            result[key] = combined(old, new)
+        elif old and isinstance(old, list) and isinstance(old[0], dict):
+            result[key] = ([*old[:-1], combined(old[-1], new)] if isinstance(new, dict) else
+                           [entry for entry in old if not any(replaces(key, one, entry) for one in new)] + new)
+        else:
+            result[key] = new
+    return result
+
+
 def differences(pages, used):
     """Returns the settings that only one side has, except for addresses, paths and names."""
     given, used = settings_of(pages), settings_of(used)

@@ -5,6 +5,12 @@ import re
 DOCS = pathlib.Path(__file__).resolve().parents[2] / "docs"
 
 
+def shows(shown, output, varying):
+    """Compares the output of a command with that on a page, in which `...` stands for any text."""
+    shown, output = (" ".join(varying.sub("N", text).split()) for text in (shown, output))
+    return re.fullmatch(".*".join(re.escape(part.strip()) for part in shown.split("...")), output)
+
+
 class Recipe:
     """The fenced blocks of one section of a page, or of the whole page."""
 

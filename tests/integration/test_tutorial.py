@@ -9,6 +9,7 @@ import tempfile
 
 import pytest
 
+from harness.recipes import shows
 from harness.waiting import patience, wait_until
 
 PAGE = pathlib.Path(__file__).resolve().parents[2] / "docs/tutorial.md"
@@ -30,11 +31,6 @@ def steps():
                 yield step.split("\n", 1)
 
 
-def matches(shown, output):
-    shown, output = (" ".join(VARYING.sub("N", text).split()) for text in (shown, output))
-    return re.fullmatch(".*".join(re.escape(part.strip()) for part in shown.split("...")), output)
-
-
 class Terminal:
     def __init__(self, folder):
         self.output = ""
@@ -50,7 +46,7 @@ class Terminal:
         self.output = ""
         for line in self.shell.stdout:
             if line.startswith(END):
-                return line == f"{END}0\n" and matches(shown, self.output)
+                return line == f"{END}0\n" and shows(shown, self.output, VARYING)
             self.output += line
         raise AssertionError(f"the shell has ended during {command}")
 

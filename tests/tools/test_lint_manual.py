@@ -46,7 +46,8 @@ def test_a_name_that_does_not_exist_is_a_fault(faults, text, fault):
 
 
 def test_only_the_page_of_upgrades_names_releases(faults):
-    readme, text = "0.4.0 [a](docs/a.md) [b](docs/upgrade.md)", "Since 0.4.0.\n```sh\ntar -xf p_0.10.1_x.tar\n```\nRelease 1.0.0\n"
+    readme = "0.4.0 [a](docs/a.md) [b](docs/upgrade.md)"
+    text = "Since 0.4.0.\n```sh\ntar -xf p_0.10.1_x.tar\n```\nRelease 1.0.0\n"
     assert faults(readme, a=text, upgrade=text) == [
         f"docs/a.md:{line}: names the release {name}; move that to upgrade.md or the changelog"
         for line, name in ((1, "0.4.0"), (3, "0.10.1"), (5, "1.0.0"))]
