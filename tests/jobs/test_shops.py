@@ -93,6 +93,15 @@ class Job:
             assert [(one["type"], one.get("device")) for one in host.wait_lines(2 * len(BIRTH))] == 2 * BIRTH
             wait_until(lambda: len(self.stored("sin", "sparkplug")) == before + 2 * len(BIRTH), 60, "the archive", step=0.5)
 
+    def check_revocation(self):
+        """Runs the last commands of the page. Another device still connects."""
+        self.operator.run("posthouse pki issue fleet-fra/authority press-2 --role client")
+        self.operator.run(self.page.scripts.pop())
+        for shop in SHOPS:
+            publish = f"mosquitto_pub -h {shop}.example {LOGIN} -t local/test -n"
+            wait_until(lambda publish=publish: self.operator.attempt(publish).returncode != 0, POLLS, "the refusal", step=2)
+            self.operator.run(publish.replace("press-1", "press-2"))
+
     def check_no_alarms(self):
         def alarms():
             return {name: found for name in (*DATACENTERS, *SHOPS) if (found := self.ask(name, "status")["alarms"])}
@@ -138,6 +147,7 @@ def test_appliances_are_connected_over_ssh(site):
         def read(name=name):
             return operator.attempt(command.replace("root@sin", f"admin@{name}"))
         wait_until(lambda: read().stdout == shown, 60, lambda: str(read()), step=0.5)
+    job.check_revocation()
 
 
 def test_shops_reach_two_datacenters_for_ten_years(site):
@@ -190,4 +200,4 @@ def test_shops_reach_two_datacenters_for_ten_years(site):
     job.wait_done()
     job.check_no_alarms()
     assert job.ask("sin", "status")["fleet"]["revoked_keys"] == 1  # of the replaced machine
-    assert page.scripts == []
+    assert page.scripts == Recipe("Revoke a device", "shops.md").scripts  # the test of the appliances runs these
