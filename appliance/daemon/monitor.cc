@@ -141,6 +141,7 @@ void Monitor::update_alarms() {
   if (paths_open_) admin::add_drop_alarms(node::drops_of(parts_.assembly, routes_.rows(), false), *present);
   incidents_.update(*present, parts_.loop.wall_now());
   parts_.fleet.add_alarms(*present);  // last, so that they displace no alarm of this node
+  history_.resume(*present, parts_.loop.now());
   alarms_.update(std::move(*present), parts_.loop.wall_now());
 }
 

@@ -1,5 +1,6 @@
 #include "service/admin/alarm_history.h"
 
+#include <algorithm>
 #include <boost/json.hpp>
 
 #include "base/log.h"
@@ -7,6 +8,7 @@
 #include "codec/json/read.h"
 #include "service/admin/incident_kinds.h"
 #include "service/admin/json_text.h"
+#include "service/admin/resolvable.h"
 
 namespace ph::admin {
 namespace {
@@ -36,8 +38,26 @@ void AlarmHistory::load(WallTime now) {
     const auto time = [&](std::string_view key) { return from_unix_ms(static_cast<int64_t>(number_field(row, key))); };
     history.push_back({text_field(row, "code"), text_field(row, "about"), text_field(row, "text"), time("since_ms"),
                        row.contains("until_ms") ? time("until_ms") : now});
+    if (!row.contains("until_ms") && is_resolvable(history.back().code)) interrupted_.push_back(history.back());
   });
   alarms_.restore(std::move(history));
+}
+
+void AlarmHistory::resume(std::vector<Alarm>& present, Instant now) {
+  if (!resume_until_) resume_until_ = now + kResumeWithin;
+  if (now > *resume_until_) interrupted_.clear();
+  for (Alarm& alarm : present) {
+    const auto is_same = [&alarm](const Alarm& other) {
+      return other.code == alarm.code && other.about == alarm.about;
+    };
+    const auto earlier = std::ranges::find_if(interrupted_, is_same);
+    if (earlier == interrupted_.end()) continue;
+    alarm.since = earlier->since;
+    interrupted_.erase(earlier);
+    std::deque<Alarm> history = alarms_.history();
+    std::erase_if(history, [&](const Alarm& ended) { return is_same(ended) && ended.since == alarm.since; });
+    alarms_.restore(std::move(history));
+  }
 }
 
 void AlarmHistory::save(Instant now, bool last) {

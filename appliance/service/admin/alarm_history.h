@@ -7,6 +7,7 @@
 
 #include <memory>
 #include <string>
+#include <vector>
 
 #include "port/keyed_store.h"
 #include "service/admin/alarms.h"
@@ -17,6 +18,7 @@ namespace ph::admin {
 class AlarmHistory {
  public:
   static constexpr Duration kSaveEvery = std::chrono::seconds(10);
+  static constexpr Duration kResumeWithin = std::chrono::minutes(10);
 
   AlarmHistory(Alarms& alarms, port::KeyedStore& store, commit::Committer& committer)
       : alarms_(alarms), store_(store), committer_(committer) {}
@@ -24,6 +26,10 @@ class AlarmHistory {
   /// Restores the history. Alarms that were active when the earlier run ended count as over at `now`. A record that
   /// cannot be read costs the history only.
   void load(WallTime now);
+  /// Continues the alarms that only an operator ends. If the node stops with events_missing, the audit reports the same
+  /// loss again soon after the start. That alarm gets its earlier begin and leaves the history, because it never ended.
+  /// Call with the conditions for Alarms::update().
+  void resume(std::vector<Alarm>& present, Instant now);
   /// Saves changes if there are any. `last`: the node ends, so it saves them at once.
   void save(Instant now, bool last = false);
 
@@ -31,6 +37,8 @@ class AlarmHistory {
   Alarms& alarms_;
   port::KeyedStore& store_;
   commit::Committer& committer_;
+  std::vector<Alarm> interrupted_;  // the resolvable alarms that the earlier run left active
+  std::optional<Instant> resume_until_;
   uint64_t saved_ = 0;  // Alarms::changes()
   std::optional<Instant> saved_at_;
   std::shared_ptr<bool> writing_ = std::make_shared<bool>(false);

@@ -9,6 +9,7 @@
 #include "service/admin/incidents.h"
 #include "service/admin/json_text.h"
 #include "service/admin/list_page.h"
+#include "service/admin/resolvable.h"
 
 namespace ph::admin {
 namespace {
@@ -26,6 +27,8 @@ constexpr Column<Alarm> kAlarmColumns[] = {
     {"activate_at", "string", "The same as `since_at`.", PH_VALUE(row.since)},
     {"deactivate_at", "string?", "The same as `until_at`.", PH_VALUE(row.until)},
     {"remedy", "optional string", "Steps for the operator.", PH_VALUE(remedy_of(row.code))},
+    {"resolvable", "boolean", "Whether the alarm lasts until an operator resolves it.",
+     PH_VALUE(is_resolvable(row.code))},
 };
 
 constexpr Column<size_t> kResolvedColumns[] = {{"resolved", "integer", "Number of alarms that ended.", PH_VALUE(row)}};
