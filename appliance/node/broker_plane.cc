@@ -15,6 +15,16 @@
 namespace ph::node {
 namespace {
 
+admin::ClientsApi::IsBanned is_banned(port::Loop& loop, Access& access) {
+  return [&loop, &access](const port::SessionRow& row) {
+    security::Identity who;
+    who.client_id = row.client_id;
+    if (!row.username.empty()) who.username = row.username;
+    if (const auto network = security::parse_network(row.address)) who.address = network->base;
+    return access.store().policy().bans().find(who, std::nullopt, loop.wall_now()) != nullptr;
+  };
+}
+
 /// Divides the memory limit of the process (docs/sizing.md).
 void limit_memory(const settings::OverloadProtection& from, const BrokerPorts& ports, broker::BrokerOptions& out) {
   const uint64_t limit = from.memory_max ? from.memory_max->value : ports.memory_bytes / 2;
@@ -172,7 +182,8 @@ Result<std::unique_ptr<BrokerPlane>> BrokerPlane::open(const settings::Settings&
   out->storage_watch_ =
       std::make_unique<StorageWatch>(ports.loop, storage.data_reserve(), ports.store, storage.committer(),
                                      out->journal_->usage, out->broker_->budgets().disk(), ports.broker.compact_store);
-  out->clients_ = std::make_unique<admin::ClientsApi>(out->broker_->session_query(), settings.node.name);
+  out->clients_ = std::make_unique<admin::ClientsApi>(out->broker_->session_query(), settings.node.name,
+                                                      is_banned(ports.loop, access));
   out->messages_ = std::make_unique<admin::MessagesApi>(out->broker_->message_query(), settings.node.name);
   return out;
 }

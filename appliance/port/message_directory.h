@@ -37,7 +37,7 @@ class MessageDirectory {
   virtual ~MessageDirectory() = default;
   /// `filter`: only this one; empty: all.
   virtual void topics(const std::string& filter, const ListPage& page, std::function<void(TopicList)> answer) = 0;
-  /// Lists messages whose topics match the filter. "#" does not match topics below $SYS. `count` is known for "#" only.
+  /// Lists messages whose topics match the filter. Empty: all but $SYS/. `count` is known for it and for "#".
   virtual void retained(const std::string& filter, const ListPage& page, std::function<void(RetainedList)> answer) = 0;
   virtual void retained_message(const std::string& topic, std::function<void(std::optional<RetainedRow>)> answer) = 0;
   /// Publishes a message with all rights. Like those of clients it becomes an event of the routes that match its topic.

@@ -86,6 +86,12 @@ constexpr Column<ShownRule> kRuleColumns[] = {
      PH_VALUE(text_or_null(row.origin))},
 };
 
+bool mentions(const Rule& rule, std::string_view part) {
+  return rule.username.value_or("").contains(part) || rule.client_id.value_or("").contains(part) ||
+         (rule.address && security::to_string(*rule.address).contains(part)) ||
+         std::ranges::any_of(rule.topics, [part](const auto& topic) { return topic.filter.contains(part); });
+}
+
 std::expected<Rule, std::string> read_rule(const json::object& from) {
   // A condition that is ignored would make the rule apply to all clients or all topics.
   constexpr std::string_view kTexts[] = {"permission", "action", "username", "clientid", "ipaddress", "origin"};
@@ -228,7 +234,7 @@ void AccessApi::add_rule_routes(http::Router& router) {
   const Properties body = listing(row, {"permission", "action", "username", "clientid", "ipaddress", "topics"});
   router.get(rules, [this](const ExchangePtr& e) { list_rules(e); },
              {.summary = "Lists the access rules in their order.",
-              .query = rows_query(),
+              .query = rows_query({{"like", "string", "Part of a topic filter, user name, client id or address."}}),
               .response = row,
               .shape = http::Shape::page});
   router.add({"POST",
@@ -252,7 +258,8 @@ void AccessApi::add_ban_routes(http::Router& router) {
       {"literal", "optional boolean", "`who` really has what looks like a pattern, a list or a stray character."});
   router.get(bans, [this](const ExchangePtr& e) { list_bans(e); },
              {.summary = "Lists bans.",
-              .query = rows_query({{"clientid", "string", "Only the ban of this client id."},
+              .query = rows_query({{"like_who", "string", "Part of the name, address or pattern."},
+                                   {"clientid", "string", "Only the ban of this client id."},
                                    {"username", "string", "Only the ban of this user."},
                                    {"peerhost", "string", "Only the ban of this address."},
                                    {"address", "string", "The same as `peerhost`."},
@@ -329,11 +336,15 @@ void AccessApi::change_user(const http::ExchangePtr& exchange) {
 }
 
 void AccessApi::list_rules(const http::ExchangePtr& exchange) {
+  const std::string* const part = exchange->query().find("like");
   json::array data;
-  for (const Rule& rule : store_.configured().rules) data.push_back(row_json(kRuleColumns, {rule, "config"}));
-  for (const auto& [number, rule] : store_.rules()) data.push_back(row_json(kRuleColumns, {rule, "api", number}));
+  const auto add = [&](const ShownRule& rule) {
+    if (!part || mentions(rule.of, *part)) data.push_back(row_json(kRuleColumns, rule));
+  };
+  for (const Rule& rule : store_.configured().rules) add({rule, "config"});
+  for (const auto& [number, rule] : store_.rules()) add({rule, "api", number});
   if (store_.configured().default_rules)
-    for (const Rule& rule : security::default_rules(false)) data.push_back(row_json(kRuleColumns, {rule, "default"}));
+    for (const Rule& rule : security::default_rules(false)) add({rule, "default"});
   respond_rows(exchange, std::move(data));
 }
 
@@ -357,9 +368,11 @@ void AccessApi::remove_rule(const http::ExchangePtr& exchange) {
 
 void AccessApi::list_bans(const http::ExchangePtr& exchange) {
   const auto requested = [&](const Ban& ban) {
-    for (const auto& [kind, who] : exchange->query())
-      if (!is_page_parameter(kind) && kind != "node" && (security::ban_by(kind) != ban.by || who != ban.who))
+    for (const auto& [kind, who] : exchange->query()) {
+      if (is_page_parameter(kind) || kind == "node") continue;
+      if (kind == "like_who" ? !ban.who.contains(who) : security::ban_by(kind) != ban.by || who != ban.who)
         return false;
+    }
     return true;
   };
   json::array data;

@@ -181,7 +181,7 @@ void ApiLogin::add_routes(http::Router& router) {
               Role::administrator,
               [this](const ExchangePtr& e) { list_keys(e); },
               {.summary = "Lists API keys.",
-               .query = rows_query(),
+               .query = rows_query({{"like_name", "string", "Part of the name."}}),
                .response = fields_of(kKeyColumns),
                .shape = http::Shape::page}});
   const std::vector<http::Property> body = {
@@ -285,8 +285,10 @@ void ApiLogin::log_in(const http::ExchangePtr& exchange) {
 }
 
 void ApiLogin::list_keys(const http::ExchangePtr& exchange) const {
+  const std::string* const part = exchange->query().find("like_name");
   json::array data;
-  for (const NamedKey& key : keys_.all()) data.push_back(row_json(kKeyColumns, key));
+  for (const NamedKey& key : keys_.all())
+    if (!part || key.first.contains(*part)) data.push_back(row_json(kKeyColumns, key));
   respond_rows(exchange, std::move(data));
 }
 

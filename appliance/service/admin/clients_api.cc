@@ -50,6 +50,21 @@ constexpr Column<SessionRow> kSessionColumns[] = {
      PH_VALUE(row.awaiting_release)},
 };
 
+constexpr Column<bool> kBannedColumns[] = {
+    {"banned", "optional boolean", "Whether a ban matches its client id, user name or last address.", PH_VALUE(row)}};
+
+Properties session_fields() {
+  Properties out = with_node(fields_of(kSessionColumns));
+  out.push_back(fields_of(kBannedColumns).front());
+  return out;
+}
+
+json::object session_json(const SessionRow& row, const std::string& node, const ClientsApi::IsBanned& is_banned) {
+  json::object out = row_writer(kSessionColumns, node)(row);
+  if (is_banned) out[kBannedColumns[0].name] = is_banned(row);
+  return out;
+}
+
 constexpr Column<SubscriptionRow> kSubscriptionColumns[] = {
     {"clientid", "string", "Client id.", PH_VALUE(row.client_id)},
     {"mountpoint", "string?", "Prefix of the client's topics, which is part of `topic`.",
@@ -65,7 +80,7 @@ constexpr Column<uint64_t> kRemovedColumns[] = {{"removed", "integer", "Number o
 /// Returns the members of a session that the parameter `fields` does not name.
 std::vector<std::string_view> omitted_fields(const std::string& fields) {
   if (fields == "all") return {};
-  std::vector<std::string_view> out{"node"};
+  std::vector<std::string_view> out{"node", kBannedColumns[0].name};
   for (const auto& column : kSessionColumns) out.push_back(column.name);
   std::erase_if(
       out, [list = "," + fields + ","](std::string_view name) { return list.contains("," + std::string(name) + ","); });
@@ -144,7 +159,7 @@ std::optional<SessionChoice> parse_choice(std::string_view body, std::string_vie
 void ClientsApi::add_routes(http::Router& router) {
   const std::string path(kClientsPath);
   const http::Property node{"node", "string", "Name of the node."};
-  const Properties session = with_node(fields_of(kSessionColumns));
+  const Properties session = session_fields();
   const Properties subscription = with_node(fields_of(kSubscriptionColumns));
   router.get(
       path, [this](const http::ExchangePtr& e) { list(e); },
@@ -166,12 +181,13 @@ void ClientsApi::add_routes(http::Router& router) {
       {.summary = "Returns the subscriptions of one session.", .response = subscription, .shape = http::Shape::array});
   router.get(std::string(kSubscriptionsPath), [this](const http::ExchangePtr& e) { list_subscriptions(e); },
              {.summary = "Lists subscriptions, by client id and filter.",
-              .query = page_query({node,
-                                   {"clientid", "string", "Client id."},
-                                   {"topic", "string", "Topic filter, exactly."},
-                                   {"match_topic", "string", "Topic that the filters match."},
-                                   {"share_group", "string", "Group of shared subscriptions."},
-                                   {"qos", "integer", "Maximum QoS."}}),
+              .query = page_query(
+                  {node,
+                   {"clientid", "string", "Client id."},
+                   {"topic", "string", "Topic filter, exactly, with or without its $share or $exclusive prefix."},
+                   {"match_topic", "string", "Topic that the filters match."},
+                   {"share_group", "string", "Group of shared subscriptions."},
+                   {"qos", "integer", "Maximum QoS."}}),
               .response = subscription,
               .shape = http::Shape::page});
   add_removals(router);
@@ -232,9 +248,8 @@ void ClientsApi::list(const http::ExchangePtr& exchange) {
   };
   const std::string* const fields = exchange->query().find("fields");
   respond_list<SessionRow>(exchange, filtered, read,
-                           [write = row_writer(kSessionColumns, node_),
-                            omitted = omitted_fields(fields ? *fields : "all")](const SessionRow& row) {
-                             json::object out = write(row);
+                           [this, omitted = omitted_fields(fields ? *fields : "all")](const SessionRow& row) {
+                             json::object out = session_json(row, node_, is_banned_);
                              for (const std::string_view name : omitted) out.erase(name);
                              return out;
                            });
@@ -244,7 +259,7 @@ void ClientsApi::show(const http::ExchangePtr& exchange) {
   sessions_.sessions({{exchange->parameter("clientid")}, {}, {}}, {.rows_max = 1},
                      [this, exchange](const port::SessionList& found) {
                        if (found.rows.empty()) return refuse_unknown_client(exchange);
-                       exchange->respond(200, json_text(row_writer(kSessionColumns, node_)(found.rows[0])));
+                       exchange->respond(200, json_text(session_json(found.rows[0], node_, is_banned_)));
                      });
 }
 

@@ -14,6 +14,7 @@
 // filter, and pages with a high number. Further requests get 429. Errors are {code, message}.
 #pragma once
 
+#include <functional>
 #include <string>
 #include <string_view>
 
@@ -31,9 +32,12 @@ class ClientsApi {
  public:
   static constexpr int kScansMax = 2;
 
+  /// Returns whether a ban refuses the client of a session.
+  using IsBanned = std::function<bool(const port::SessionRow&)>;
+
   /// `sessions` must outlive this object. `node`: name of the node, a member of each row.
-  explicit ClientsApi(port::SessionDirectory& sessions, std::string node = {})
-      : sessions_(sessions), node_(std::move(node)) {}
+  explicit ClientsApi(port::SessionDirectory& sessions, std::string node = {}, IsBanned is_banned = nullptr)
+      : sessions_(sessions), node_(std::move(node)), is_banned_(std::move(is_banned)) {}
 
   /// Requires that this object outlives the router's requests.
   void add_routes(http::Router& router);
@@ -54,6 +58,7 @@ class ClientsApi {
 
   port::SessionDirectory& sessions_;
   const std::string node_;
+  const IsBanned is_banned_;  // null: the bans are unknown
   PageEnds ends_;
   int scans_ = 0;  // under way
 };

@@ -222,7 +222,7 @@ void MessagesApi::add_retained_routes(http::Router& router) {
   const std::string path = std::string(kRetainedPath) + "/message";
   router.get(path + "s", [this](const ExchangePtr& e) { list_retained(e); },
              {.summary = "Lists retained messages without their payloads.",
-              .query = page_query({{"topic", "string", "Topic filter. Default: \"#\"."}}),
+              .query = page_query({{"topic", "string", "Topic filter. Default: all topics but those below $SYS."}}),
               .response = fields_of(kRetainedColumns),
               .shape = http::Shape::page});
   router.add({"GET",
@@ -261,7 +261,7 @@ void MessagesApi::list_retained(const ExchangePtr& exchange) {
   if (topic && (!mqtt::filter_valid(*topic) || mqtt::shared_filter(*topic)))
     return refuse_request(exchange, "topic is no valid topic filter");
   const auto ask = [&](const port::ListPage& page, std::function<void(const port::RetainedList&)> answer) {
-    messages_.retained(topic ? *topic : "#", page, std::move(answer));
+    messages_.retained(topic ? *topic : "", page, std::move(answer));
   };
   respond_page<RetainedRow>(exchange, ends_, ask,
                             [](const RetainedRow& row) { return row_json(kRetainedColumns, row); });

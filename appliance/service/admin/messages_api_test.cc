@@ -56,7 +56,7 @@ TEST_F(MessagesApiTest, lists_topics_and_retained_messages) {
   EXPECT_EQ(ask("GET", "topics/a%2F%2B"), R"(200 {"topic":"a/+","node":"gw"})");
   EXPECT_THAT(ask("GET", "topics/a%2Fb"), StartsWith("404"));
   EXPECT_THAT(ask("GET", "mqtt/retainer/messages"), HasSubstr(R"({"topic":"a/b","qos":1,"publish_at":"1970-01-01T)"));
-  EXPECT_EQ(messages.asked, "#");
+  EXPECT_EQ(messages.asked, "") << "# would not match $custom/x";
   ask("GET", "mqtt/retainer/messages?topic=a/%23");
   EXPECT_EQ(messages.asked, "a/#");
   for (const char* wrong : {"a%23", "$share/g/a", ""})

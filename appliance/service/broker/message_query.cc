@@ -35,12 +35,12 @@ class RetainedSearch : public std::enable_shared_from_this<RetainedSearch> {
     const bool ended = messages.visit_after(after_, context.loop.now(), [&](const session::MessagePtr& message) {
       if (looked++ == kLookedAtOnce) return false;
       last = message;
-      if (mqtt::matches(filter_, message->topic)) take(*message);
+      if (filter_.empty() || mqtt::matches(filter_, message->topic)) take(*message);
       return !out_.more;
     });
     if (last) after_ = last->topic;
     if (!ended && !out_.more) return worker_.context().loop.post([self = shared_from_this()] { self->step(); });
-    if (filter_ == "#") out_.count = messages.messages();
+    if (filter_.empty() || filter_ == "#") out_.count = messages.messages();
     answer_(std::move(out_));
   }
 

@@ -6,6 +6,7 @@
 #include "codec/mqtt/text.h"
 #include "core/security/acl.h"
 #include "service/broker/client_connection.h"
+#include "service/broker/topic_names.h"
 
 namespace ph::broker {
 namespace {
@@ -75,11 +76,13 @@ SessionName name_of(const std::optional<port::ListPosition>& position) {
 
 bool chosen(const std::string& filter, const session::Subscription& subscription,
             const port::SubscriptionChoice& choice) {
-  if (choice.filter && filter != *choice.filter) return false;
   if (choice.qos && subscription.qos != *choice.qos) return false;
   const auto shared = mqtt::shared_filter(filter);
+  // The list of topics has filters without their prefixes, and each of its rows must lead to the subscribers.
+  const ByteView plain = shared ? shared->filter : exclusive_filter(filter).value_or(filter);
+  if (choice.filter && filter != *choice.filter && plain != *choice.filter) return false;
   if (choice.share_group && (!shared || shared->group != *choice.share_group)) return false;
-  return !choice.topic || mqtt::matches(shared ? shared->filter : ByteView(filter), *choice.topic);
+  return !choice.topic || mqtt::matches(plain, *choice.topic);
 }
 
 port::ConnectionRow row_of(const ClientConnection& connection, const session::Clock& clock) {

@@ -112,15 +112,17 @@ void add_account_routes(http::Router& router, Accounts& accounts, Passwords& pas
                 .direct_only = true});
   };
   const auto list = [&accounts](const ExchangePtr& e) {
+    const std::string* const part = e->query().find("like_username");
     json::array rows;
-    for (const Account& account : accounts.all()) rows.push_back(admin::row_json(kAccountColumns, account));
+    for (const Account& account : accounts.all())
+      if (!part || account.name.contains(*part)) rows.push_back(admin::row_json(kAccountColumns, account));
     admin::respond_rows(e, std::move(rows));
   };
   const std::vector<http::Property> fields = admin::fields_of(kAccountColumns);
   const http::Property &name = fields[0], &role = fields[1], password{"password", "string", "8 to 256 bytes."};
   add("GET", "", list,
       {.summary = "Lists the accounts of the dashboard.",
-       .query = admin::rows_query(),
+       .query = admin::rows_query({{"like_username", "string", "Part of the user name."}}),
        .response = fields,
        .shape = http::Shape::page});
   add("POST", "", [&](const ExchangePtr& e) { add_account(e, accounts, passwords, loop.wall_now()); },

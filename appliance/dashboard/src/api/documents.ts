@@ -18,6 +18,7 @@ export type Alarm = {
   activate_at: string;
   deactivate_at: string | null;
   remedy?: string;
+  resolvable: boolean;
   node?: string;
 };
 
@@ -79,6 +80,7 @@ export type Client = {
   inflight_cnt: number;
   awaiting_rel_cnt: number;
   node: string;
+  banned?: boolean;
 };
 
 export type ClusterInvitation = {
