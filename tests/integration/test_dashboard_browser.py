@@ -108,7 +108,7 @@ def test_a_new_key_of_a_consumer_reads_only_its_categories(browser, net):
     add_account(node)
     browser.sign_in(node)
     secret = browser.run("addsKey", "billing", {"Role": {"label": "Consumer"}, "Categories": "clicks, pay_*"})
-    browser.run("seesRows", "API keys", [r"billing Consumer clicks, pay_\*"])
+    browser.run("seesRows", "API keys", [r"billing Enabled Consumer clicks, pay_\*"])
     api = Api(port, ("billing", secret))
     assert [post(node, f"/events/{name}", b"a\n").status for name in ("pay_eu", "other")] == [200, 200]
     assert [api.ask("GET", f"/api/v5/events/{name}/chunks")[0] for name in ("pay_eu", "other")] == [200, 403]

@@ -9,6 +9,10 @@ const clock = new Intl.DateTimeFormat(language, { timeStyle: "medium", hourCycle
 const minutes = new Intl.DateTimeFormat(language, { timeStyle: "short", hourCycle: "h23" });
 const day = new Intl.DateTimeFormat(language, { dateStyle: "medium" });
 const calendar = new Intl.DateTimeFormat(language, { dateStyle: "medium", timeStyle: "short", hourCycle: "h23" });
+const exact = new Intl.DateTimeFormat(language, { dateStyle: "medium", timeStyle: "medium", hourCycle: "h23" });
+
+/** The zone of all times on the pages: that of the browser. */
+export const TIME_ZONE = clock.resolvedOptions().timeZone;
 
 /** A rate of one event a minute must not look like none. */
 export const formatNumber = (value: number) =>
@@ -20,6 +24,10 @@ export const formatClock = (time: string | number) => formatWith(clock, time);
 export const formatMinute = (time: number) => formatWith(minutes, time);
 export const formatDate = (time?: string | number | null) => (time ? formatWith(calendar, time) : NONE);
 export const formatDay = (time: string | null) => (time ? formatWith(day, time) : NONE);
+
+/** Replaces the times in a text of the node, which are in UTC. */
+export const withLocalTimes = (text: string) =>
+  text.replace(/\b\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?Z/g, (time) => formatWith(exact, time));
 
 function formatWith(format: Intl.DateTimeFormat, time: string | number): string {
   const date = new Date(time);

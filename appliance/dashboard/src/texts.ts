@@ -180,6 +180,66 @@ export const t = {
   firstRows: (count: string) =>
     text(`Only the first ${count} rows of each node are shown.`, `各ノードの先頭 ${count} 件のみ表示しています。`),
   expires: text("Expires", "有効期限"),
+  timeZone: (zone: string) => text(`Times: ${zone}`, `時刻: ${zone}`),
+
+  // Refusals
+  refusedBecause: (cause: string) => text(`The node has refused this: ${cause}.`, `ノードに拒否されました: ${cause}`),
+  failedBecause: (cause: string) =>
+    text(`The node could not do this: ${cause}.`, `ノードで処理できませんでした: ${cause}`),
+  nameTaken: text("This name is already in use.", "この名前はすでに使われています。"),
+  badName: text(
+    "This name is too long, or has a character that is not allowed.",
+    "名前が長すぎるか、使用できない文字が含まれています。",
+  ),
+  badAccountName: text(
+    "A name has 1 to 64 letters and digits. After the first one, it may also have . _ @ and -.",
+    "名前は 1〜64 文字の英数字です。2 文字目以降は . _ @ - も使えます。",
+  ),
+  badPassword: text("A password must have 8 to 256 bytes.", "パスワードは 8〜256 バイトにしてください。"),
+  badAddress: text("Enter an IP address, such as 192.0.2.7.", "IP アドレスを入力してください（例: 192.0.2.7）。"),
+  badNetwork: text(
+    "Enter an address or a network, such as 10.0.0.0/8.",
+    "アドレスまたはネットワークを入力してください（例: 10.0.0.0/8）。",
+  ),
+  badFilter: text(
+    "This is not a topic filter. + and # must fill a whole level, and # must be the last one.",
+    "トピックフィルターが不正です。+ と # は階層全体に使い、# は末尾にのみ置けます。",
+  ),
+  badCategories: text(
+    "Enter at most 100 names of categories. They may contain *.",
+    "カテゴリー名を 100 個以内で入力してください。* を使用できます。",
+  ),
+  categoriesOfConsumers: text(
+    "The role Consumer needs categories, and the other roles cannot have any.",
+    "コンシューマーのロールにはカテゴリーが必要です。他のロールには指定できません。",
+  ),
+  banLooksWrong: text(
+    "This value looks like a pattern or a list, or has a stray character. Ban each name by itself, choose a kind with *, or take the value literally.",
+    "この値はパターンやリストに見えるか、余分な文字を含んでいます。名前を 1 つずつ禁止するか、* を使う種類を選ぶか、値をそのまま使用してください。",
+  ),
+  tooLong: text("A value is too long.", "値が長すぎます。"),
+  gone: text(
+    "This entry does not exist. It may have been removed meanwhile.",
+    "この項目は存在しません。すでに削除された可能性があります。",
+  ),
+  clientGone: text("This client is no longer there.", "このクライアントはすでに存在しません。"),
+  inConfiguration: text(
+    "The configuration has this entry. Change it there.",
+    "この項目は設定に含まれています。設定で変更してください。",
+  ),
+  lastAdministrator: text(
+    "At least one account must remain an administrator.",
+    "管理者のアカウントが少なくとも 1 つ必要です。",
+  ),
+  otherTrial: text(
+    "Another revision is on trial. Keep or revert it first.",
+    "別のリビジョンを試用中です。先に確定するか元に戻してください。",
+  ),
+  trialOver: text("This trial has already ended.", "この試用はすでに終了しています。"),
+  staleBase: text(
+    "The configuration has a newer revision. Begin again with that one.",
+    "設定に新しいリビジョンがあります。そのリビジョンからやり直してください。",
+  ),
 
   // MQTT client
   disconnect: text("Disconnect", "切断"),
@@ -204,6 +264,7 @@ export const t = {
   messageSent: text("Message sent", "メッセージを送信しました"),
   unsubscribe: text("Unsubscribe", "解除"),
   onlyAdministrators: text("Only administrators can use this page.", "このページは管理者のみ使用できます。"),
+  on: text("On", "オン"),
 
   // Access
   accessHint: text("Changes take effect immediately.", "変更はすぐに反映されます。"),
@@ -269,6 +330,19 @@ export const t = {
   userEffect: text("The clients of this user are disconnected.", "このユーザーのクライアントは切断されます。"),
   rulesTab: text("ACL", "ACL"),
   accountsTab: text("Accounts", "アカウント"),
+  literally: text(
+    "Take the value literally, also if it looks like a pattern",
+    "パターンに見える場合も値をそのまま使用する",
+  ),
+  onlyFrom: (network: string) => text(`Only from ${network}`, `${network} からの接続のみ`),
+  enabled: text("Enabled", "有効"),
+  disabled: text("Disabled", "無効"),
+  enable: text("Enable", "有効にする"),
+  disable: text("Disable", "無効にする"),
+  enableKeyEffect: text(
+    "Programs with this key get their access back.",
+    "このキーを使うプログラムは再びアクセスできます。",
+  ),
 
   // Alarms
   warning: text("Warning", "警告"),
@@ -278,11 +352,36 @@ export const t = {
   severity: text("Severity", "重大度"),
   clearHistory: text("Clear history", "履歴を消去"),
   clearHistoryEffect: text("The alarms that have ended are deleted.", "終了したアラームを削除します。"),
-  alarmsHint: text("An alarm ends by itself when its cause is gone.", "アラームは原因がなくなると自動的に終了します。"),
+  alarmsHint: text(
+    "An alarm ends by itself when its cause is gone. That of a loss stays until you resolve it.",
+    "アラームは原因がなくなると自動的に終了します。損失のアラームは解決するまで残ります。",
+  ),
   active: text("Active", "発生中"),
   noAlarms: text("No active alarms.", "発生中のアラームはありません。"),
   until: text("Until", "終了"),
   noAlarmHistory: text("No alarm has ended.", "終了したアラームはありません。"),
+  resolve: text("Resolve", "解決"),
+  resolved: text("Alarm resolved", "アラームを解決しました"),
+  resolveEffect: text(
+    "The alarm ends and moves to the history. This brings no lost data back.",
+    "アラームを終了して履歴に移します。失われたデータは戻りません。",
+  ),
+  resolveOrphansEffect: text(
+    "The messages that wait for the former node are deleted for good.",
+    "以前のノード宛てに待機しているメッセージを完全に削除します。",
+  ),
+  resolveDirectoryEffect: text(
+    "The node accepts the present directory, and writes further events into it.",
+    "現在のディレクトリを受け入れ、以降のイベントをそこに書き込みます。",
+  ),
+  resolveUnconfirmedEffect: text(
+    "The audit stops waiting for these events. It stays unknown whether they have arrived.",
+    "監査はこれらのイベントを待たなくなります。到着したかどうかは不明のままです。",
+  ),
+  notResolved: text(
+    "Nothing was resolved. The alarm may have ended meanwhile.",
+    "解決されたものはありません。アラームはすでに終了した可能性があります。",
+  ),
 
   // Clients
   anyState: text("Any state", "すべての状態"),
@@ -314,6 +413,17 @@ export const t = {
   ),
   noSessionMessages: text("No messages.", "メッセージはありません。"),
   offline: text("Offline", "オフライン"),
+  ban: text("Ban", "禁止"),
+  bannedState: text("Banned", "禁止中"),
+  clientBanned: text("Client banned", "クライアントを禁止しました"),
+  banEffect: text(
+    "No client can connect with this ID. A connected one is disconnected, and a durable session stays.",
+    "この ID では接続できなくなります。接続中のクライアントは切断され、永続セッションは残ります。",
+  ),
+  banApplies: text(
+    "A ban matches the ID, user name or address of this client, so it cannot connect.",
+    "このクライアントの ID、ユーザー名またはアドレスが禁止されているため、接続できません。",
+  ),
 
   // Logs
   logsHint: text("The last 1,000 lines of a node, the newest one first.", "ノードの直近 1,000 行（新しい順）。"),
@@ -423,10 +533,7 @@ export const t = {
   rolloutRunning: (group: string) =>
     text(`The rollout of ${group} is running.`, `${group} のロールアウトを実行中です。`),
   doneOf: (count: string, all: string) => text(`Done: ${count} of ${all}.`, `${all} 台中 ${count} 台が完了。`),
-  allPrompt: text(
-    "Each link delivers its events within seconds.",
-    "すべてのリンクが数秒以内にイベントを配信しています。",
-  ),
+  allPrompt: text("No event has waited for more than a minute.", "1 分を超えて待機しているイベントはありません。"),
 
   // Receiver
   receiverHint: text(

@@ -22,7 +22,7 @@ export async function addsBan(user, network) {
 export async function addsKey(user, name, fields = {}) {
   await user.visit("access?tab=keys");
   await user.act("Add key", user.main, { Name: name, ...fields });
-  const secret = await user.dialog.getByLabel("Secret").inputValue();
+  const secret = await user.copy("Secret");
   await user.press("Close");
   return secret;
 }

@@ -35,6 +35,7 @@ export async function showsView(user, view, text, looks) {
   await user.sees(text, user.main);
   await user.misses(user.main.locator("[role=alert]"));
   assert.doesNotMatch(await user.main.innerText(), /undefined|NaN|\[object/);
+  assert.doesNotMatch(await user.main.innerText(), /`|\dT\d\d:\d\d:\d\d/, "a text for terminals");
   try {
     for (const look of looks) {
       await setLook(user, look);

@@ -38,10 +38,7 @@ export async function findsWayBack(user, group, addedLine) {
   await user.visit("overview");
   await user.main.getByRole("link", { name: `The rollout of ${group} has stopped` }).click();
   await user.sees(addedLine, user.card("Changes").locator("ins"));
-  await user.page.context().grantPermissions(["clipboard-read", "clipboard-write"]);
-  await user.press("Copy: If the key is on the manager");
-  await user.sees("Copied");
-  return user.page.evaluate(() => navigator.clipboard.readText());
+  return user.copy("If the key is on the manager");
 }
 
 export async function actsIn(user, view, label) {

@@ -12,6 +12,7 @@ import * as events from "./events.js";
 import * as fleet from "./fleet.js";
 import * as session from "./session.js";
 import * as tables from "./tables.js";
+import * as tasks from "./tasks.js";
 import * as timing from "./timing.js";
 import { User } from "./user.js";
 
@@ -26,6 +27,7 @@ const steps = {
   ...fleet,
   ...session,
   ...tables,
+  ...tasks,
   ...timing,
 };
 const [executablePath, pictures] = process.argv.slice(2);
@@ -35,7 +37,8 @@ const browser = await chromium.launch({
   args: ["--disable-gpu", "--disable-quic", "--disable-lcd-text", "--ignore-certificate-errors"],
   timeout: 600_000,
 });
-const page = await browser.newPage({ viewport: appearance.DESKTOP, locale: "en-GB", timezoneId: "UTC" });
+// Not UTC, so that a time of the node that is shown unconverted differs from the others.
+const page = await browser.newPage({ viewport: appearance.DESKTOP, locale: "en-GB", timezoneId: "Asia/Tokyo" });
 const user = new User(page, pictures);
 
 for await (const line of createInterface({ input: process.stdin })) {

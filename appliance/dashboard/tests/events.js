@@ -15,7 +15,7 @@ export async function findsLinkBehind(user, sender) {
 export async function seesLinkDown(user, sender) {
   await user.visit("overview");
   await user.sees(/DownLast report .* ago/, user.card("Sites and links").locator("li", { hasText: sender }));
-  await user.sees(new RegExp(`${sender}Away`), user.card("Gateways").locator("tbody tr:first-child"));
+  await user.sees(new RegExp(`${sender} Away`), user.card("Gateways").locator("tbody tr:first-child"));
   await user.misses(user.row(sender, user.card("Links")));
   await user.photograph("link-down", { fullPage: true });
 }

@@ -119,6 +119,14 @@ export class User {
     await this.submit(label, this.dialog);
   }
 
+  /** Presses the Copy button of a text, and returns the content of the clipboard. */
+  async copy(label) {
+    await this.page.context().grantPermissions(["clipboard-read", "clipboard-write"]);
+    await this.press(`Copy: ${label}`);
+    await this.sees("Copied");
+    return this.page.evaluate(() => navigator.clipboard.readText());
+  }
+
   async removeRow(text) {
     await this.act("Remove", this.row(text));
     await this.misses(this.row(text));

@@ -3,6 +3,7 @@ import { forgetSession, sessionStore, type Session } from "../state/session";
 import { Store } from "../state/store";
 import { t } from "../texts";
 import type { PageMeta } from "./documents";
+import { refusalText } from "./refusals";
 
 export const API_BASE = "/api/v5";
 const READ_TIMEOUT_MS = 20_000;
@@ -16,13 +17,6 @@ export interface ListPage<Row> {
 /** Increases when data may have changed, so that open views read theirs again. */
 export const changeCount = new Store(0);
 export const noteChange = () => changeCount.set(changeCount.get() + 1);
-
-const ERROR_TEXTS: Record<string, string> = {
-  BAD_USERNAME_OR_PWD: t.badCredentials,
-  BAD_SETUP_CODE: t.badSetupCode,
-  TOO_MANY_FAILURES: t.tooManyFailures,
-  NODE_UNREACHABLE: t.noResponse,
-};
 
 export const messageOf = (failure: unknown) => printable(failure instanceof Error ? failure.message : String(failure));
 
@@ -48,7 +42,7 @@ export async function request<T>(method: string, path: string, options: RequestO
   const content = text && response.headers.get("Content-Type")?.includes("json") ? JSON.parse(text) : text;
   if (response.ok) return content;
   if (response.status === 401) forgetSession();
-  throw new Error(ERROR_TEXTS[content.code] ?? content.message ?? `HTTP ${response.status}`);
+  throw new Error(refusalText(response.status, content));
 }
 
 async function exchange(method: string, path: string, { body, background, signal }: RequestOptions) {

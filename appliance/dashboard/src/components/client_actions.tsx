@@ -1,10 +1,10 @@
 import { change, escaped } from "../api/request";
 import { timeAfter } from "../api/stream";
-import { changeQuery, linkTo } from "../state/address";
+import { linkTo, returnToList } from "../state/address";
 import { sessionStore } from "../state/session";
 import { t } from "../texts";
 import { Action, showToast } from "./dialog";
-import { Checkbox, type FormValues } from "./form";
+import { Checkbox, ExpiryField, expiryOf, Field, type FormValues } from "./form";
 import { Name } from "./values";
 
 interface ClientProps {
@@ -17,17 +17,13 @@ export const ClientLink = ({ clientid }: ClientProps) => (
   </a>
 );
 
+/** A ban disconnects the client, too. */
+const ban = (who: string, until?: string, reason?: string) =>
+  change("POST", "/banned", { as: "clientid", who, literal: true, by: sessionStore.get()?.username, until, reason });
+
 export function Kick({ clientid }: ClientProps) {
   async function run(value: FormValues) {
-    // A ban disconnects the client, too.
-    if (value("ban"))
-      return change("POST", "/banned", {
-        as: "clientid",
-        who: clientid,
-        literal: true,
-        by: sessionStore.get()?.username,
-        until: timeAfter(3600),
-      });
+    if (value("ban")) return ban(clientid, timeAfter(3600));
     return change("POST", escaped`/clients/${clientid}/disconnect`);
   }
   return (
@@ -37,10 +33,20 @@ export function Kick({ clientid }: ClientProps) {
   );
 }
 
+export function BanClient({ clientid }: ClientProps) {
+  const run = (value: FormValues) => ban(clientid, expiryOf(value), value("reason"));
+  return (
+    <Action label={t.ban} subject={clientid} kind="danger" effect={t.banEffect} run={run} done={t.clientBanned}>
+      <Field label={t.reason} name="reason" />
+      <ExpiryField seconds={[3600, 86400, 7 * 86400]} />
+    </Action>
+  );
+}
+
 export function RemoveSession({ clientid }: ClientProps) {
   function done() {
     showToast(t.removed);
-    changeQuery({ id: undefined });
+    returnToList("id");
   }
   return (
     <Action

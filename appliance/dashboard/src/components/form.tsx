@@ -1,9 +1,11 @@
 import type { ComponentChildren, ComponentProps } from "preact";
 import { useId, useState } from "preact/hooks";
 import { messageOf } from "../api/request";
+import { timeAfter } from "../api/stream";
 import { formatDuration } from "../format";
 import { t } from "../texts";
 import { Notice } from "./layout";
+import { Prose } from "./prose";
 
 /** Returns the value of the field with this name; "" for a checkbox that is not checked. */
 export type FormValues = (name: string) => string;
@@ -42,7 +44,11 @@ export function Form({ label, kind = "primary", disabled, submit, cancel, childr
   return (
     <form onSubmit={onSubmit}>
       {children}
-      {error && <Notice tone="bad">{error}</Notice>}
+      {error && (
+        <Notice tone="bad">
+          <Prose text={error} />
+        </Notice>
+      )}
       <div class="controls">
         {cancel && (
           <button type="button" onClick={cancel}>
@@ -113,3 +119,9 @@ export function Checkbox({ label, ...input }: { label: string } & ComponentProps
 }
 
 export const durationChoices = (...seconds: number[]): Choices => seconds.map((one) => [`${one}`, formatDuration(one)]);
+
+export function ExpiryField({ seconds }: { seconds: number[] }) {
+  return <Select label={t.expiresAfter} name="expiry" choices={[...durationChoices(...seconds), ["", t.never]]} />;
+}
+
+export const expiryOf = (value: FormValues) => (value("expiry") ? timeAfter(Number(value("expiry"))) : undefined);

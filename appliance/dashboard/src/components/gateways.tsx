@@ -1,6 +1,7 @@
 // Parts that the overview and the fleet page share.
 import type { FleetCounts, Gateway } from "../api/documents";
 import { inService } from "../api/fleet";
+import { isBehind } from "../api/lag";
 import { nodeTime } from "../api/stream";
 import { formatBytes, formatDuration, formatNumber, NONE, printable } from "../format";
 import { linkTo } from "../state/address";
@@ -8,8 +9,7 @@ import { t } from "../texts";
 import { nameColumn, numberColumn, type Column } from "./table";
 import { Badge, Fact, Name, type Tone } from "./values";
 
-// The thresholds by which the node counts troubles (core/fleet/summary.h).
-const BEHIND_SECONDS = 60;
+// The threshold by which the node counts this trouble (core/fleet/summary.h).
 const CERTIFICATE_NOTICE_MS = 30 * 86_400_000;
 
 /** The values of the filter `trouble`, the worst one first. */
@@ -37,7 +37,7 @@ export function conditionOf(gateway: Gateway): { tone: Tone; title: string } {
   if (alarms.some(({ severity }) => severity !== "warning")) return { tone: "bad", title: t.alarm };
   if (gateway.alarms_count || gateway.name_shared || gateway.relays_refused) return { tone: "warn", title: t.warning };
   if (gateway.differences.some(({ lasting }) => lasting)) return { tone: "warn", title: t.differs };
-  if ((gateway.lag_seconds ?? 0) > BEHIND_SECONDS) return { tone: "warn", title: t.behind };
+  if (isBehind(gateway.lag_seconds)) return { tone: "warn", title: t.behind };
   if (end && Date.parse(end) < nodeTime() + CERTIFICATE_NOTICE_MS)
     return { tone: "warn", title: t.certificateEndsSoon };
   if (!gateway.rate_current) return { tone: "neutral", title: t.noRecentEvents };
@@ -106,6 +106,6 @@ export const GATEWAY_COLUMNS: Column<Gateway>[] = [
   nameColumn(t.version, (row) => row.version),
   { title: t.alarms, cell: (row) => (isPresent(row) && row.alarms_count !== null ? alarmsOf(row) : t.unknown) },
   numberColumn(t.eventsPerSecond, (row) => (row.rate_current ? row.events_rate : null)),
-  numberColumn(t.lag, (row) => (isPresent(row) && row.rate_current ? row.lag_seconds : null), formatDuration),
+  numberColumn(t.lag, (row) => (isPresent(row) ? row.lag_seconds : null), formatDuration),
   numberColumn(t.freeDisk, (row) => row.disk_free_bytes, formatBytes),
 ];

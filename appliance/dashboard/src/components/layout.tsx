@@ -1,9 +1,10 @@
-import type { ComponentChildren } from "preact";
+import { createContext, type ComponentChildren } from "preact";
 import { useLayoutEffect, useRef } from "preact/hooks";
 import type { Resource } from "../api/resource";
-import { linkTo, useAddress } from "../state/address";
+import { linkTo, listAddress, returnToList, useAddress } from "../state/address";
 import { t } from "../texts";
 import { Icon } from "./icon";
+import { Prose } from "./prose";
 import type { Tone } from "./values";
 
 interface SectionProps {
@@ -37,6 +38,23 @@ export function Page({ title, hint, actions, children }: SectionProps) {
   );
 }
 
+/** Leads from the view of one row, which the parameter `detail` selects, back to its list. */
+export function BackLink({ detail, title }: { detail: string; title: string }) {
+  function onClick(event: MouseEvent) {
+    if (event.ctrlKey || event.metaKey || event.shiftKey) return;
+    event.preventDefault();
+    returnToList(detail);
+  }
+  return (
+    <a href={listAddress(detail)} onClick={onClick}>
+      ← {title}
+    </a>
+  );
+}
+
+/** Tells the lists of a view apart. */
+export const CardTitle = createContext("");
+
 export function Card({ title, hint, actions, children }: SectionProps) {
   return (
     <section class="card" aria-label={title}>
@@ -47,7 +65,7 @@ export function Card({ title, hint, actions, children }: SectionProps) {
         </div>
         {actions && <div class="controls">{actions}</div>}
       </header>
-      {children}
+      <CardTitle.Provider value={title}>{children}</CardTitle.Provider>
     </section>
   );
 }
@@ -86,7 +104,11 @@ export function Notice({ tone, lasting, children }: { tone: Tone; lasting?: bool
 export function Loaded<T>({ from, children }: { from: Resource<T>; children: (data: T) => ComponentChildren }) {
   return (
     <>
-      {from.error && <Notice tone="bad">{from.error}</Notice>}
+      {from.error && (
+        <Notice tone="bad">
+          <Prose text={from.error} />
+        </Notice>
+      )}
       {from.data !== undefined ? children(from.data) : !from.error && <Loading />}
     </>
   );

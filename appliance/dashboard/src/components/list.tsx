@@ -1,10 +1,10 @@
-import { useState } from "preact/hooks";
+import { useContext, useLayoutEffect } from "preact/hooks";
 import type { ListPage } from "../api/request";
 import { useEachNode, useResource } from "../api/resource";
 import { formatNumber } from "../format";
-import { queryText, useAddress, type Query } from "../state/address";
+import { changeTrail, queryText, useAddress, type Query } from "../state/address";
 import { t } from "../texts";
-import { Loaded, Notice } from "./layout";
+import { CardTitle, Loaded, Notice } from "./layout";
 import { Table, type TableProps } from "./table";
 
 const PAGE_ROWS = 50;
@@ -14,19 +14,26 @@ interface ListProps<Row> extends TableProps<Row> {
   query?: Query;
 }
 
+/** Returns the parameters that led to each page after the first, and a function that replaces them. */
+function useTrail(): [Query[], (trail: Query[]) => void] {
+  const card = useContext(CardTitle);
+  return [useAddress().trails?.[card] ?? [], (trail) => changeTrail(card, trail)];
+}
+
 /** A list of the API. The browser has one page of it at a time, so its length does not matter. */
 export function List<Row>({ path, query = {}, ...table }: ListProps<Row>) {
-  // The trail has the parameters that led to each page after the first. It is valid for one filter.
-  const filter = path + queryText(query);
-  const [visited, setVisited] = useState({ filter, trail: [] as Query[] });
-  const trail = visited.filter === filter ? visited.trail : [];
+  const [trail, setTrail] = useTrail();
   const page = useResource<ListPage<Row>>(path + queryText({ ...query, limit: `${PAGE_ROWS}`, ...trail.at(-1) }));
+  const emptied = trail.length > 0 && !page.outdated && page.data?.data.length === 0;
+  useLayoutEffect(() => {
+    if (emptied) setTrail(trail.slice(0, -1));
+  });
 
   function turn(step: number) {
     if (page.outdated) return;
     const cursor = page.data?.meta.cursor;
     const next = cursor ? { cursor } : { page: `${trail.length + 2}` };
-    setVisited({ filter, trail: step > 0 ? [...trail, next] : trail.slice(0, -1) });
+    setTrail(step > 0 ? [...trail, next] : trail.slice(0, -1));
   }
 
   return (
@@ -46,13 +53,13 @@ export function List<Row>({ path, query = {}, ...table }: ListProps<Row>) {
 
 /** A table for rows that the browser has already, and that may be too many to render at once. */
 export function PagedTable<Row>({ rows, ...table }: TableProps<Row> & { rows: Row[] }) {
-  const [chosen, setChosen] = useState(0);
+  const [trail, setTrail] = useTrail();
   const last = Math.max(0, Math.ceil(rows.length / PAGE_ROWS) - 1);
-  const index = Math.min(chosen, last);
+  const index = Math.min(trail.length, last);
   return (
     <>
       <Table rows={rows.slice(index * PAGE_ROWS, (index + 1) * PAGE_ROWS)} {...table} />
-      <Pager index={index} hasNext={index < last} turn={(step) => setChosen(index + step)} />
+      <Pager index={index} hasNext={index < last} turn={(step) => setTrail(Array<Query>(index + step).fill({}))} />
     </>
   );
 }

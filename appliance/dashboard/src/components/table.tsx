@@ -3,6 +3,7 @@ import { formatDate, formatNumber, NONE, printable } from "../format";
 import { isAdministrator } from "../state/session";
 import { t } from "../texts";
 import { Empty } from "./layout";
+import { Prose } from "./prose";
 import { Name } from "./values";
 
 export interface Column<Row> {
@@ -25,8 +26,14 @@ export function nameColumn<Row>(title: string, value: (row: Row) => string | nul
   return { title, cell: (row) => <Name text={value(row)} /> };
 }
 
+/** For a long name, which wraps. */
 export function proseColumn<Row>(title: string, value: (row: Row) => string | undefined): Column<Row> {
   return { title, kind: "prose", cell: (row) => printable(value(row) || NONE) };
+}
+
+/** For a text that the node has written. */
+export function causeColumn<Row>(title: string, value: (row: Row) => string | undefined): Column<Row> {
+  return { title, kind: "prose", cell: (row) => <Prose text={value(row) || NONE} /> };
 }
 
 export function numberColumn<Row>(

@@ -8,9 +8,11 @@ import { Icon } from "../components/icon";
 import { Notice } from "../components/layout";
 import { NewPassword, newPasswordOf } from "../components/new_password";
 import { Badge, Name } from "../components/values";
-import { formatNumber } from "../format";
+import { formatNumber, TIME_ZONE } from "../format";
+import { testClient } from "../mqtt/test_client";
 import { linkTo, useAddress } from "../state/address";
 import { forgetSession, ROLE_TITLES, sessionStore, type Session } from "../state/session";
+import { useStore } from "../state/store";
 import { t } from "../texts";
 import { Brand, IconButton, Preferences } from "./brand";
 import { NAVIGATION } from "./navigation";
@@ -37,6 +39,7 @@ export function Sidebar({ session }: { session: Session }) {
                   <Icon name={id} />
                   {title}
                   {id === "alarms" && <AlarmCount />}
+                  {id === "mqtt" && <TestClientState />}
                 </a>
               ))}
             </div>
@@ -50,6 +53,7 @@ export function Sidebar({ session }: { session: Session }) {
             <small>
               {ROLE_TITLES[session.role ?? "viewer"]} · {session.node}
             </small>
+            <small>{t.timeZone(TIME_ZONE)}</small>
           </p>
           <div class="controls">
             <Preferences />
@@ -66,6 +70,8 @@ function AlarmCount() {
   const count = totalOf(useNodes(), (node) => node.alarms_count);
   return count > 0 ? <Badge tone="bad">{formatNumber(count)}</Badge> : null;
 }
+
+const TestClientState = () => (useStore(testClient).connection ? <Badge tone="good">{t.on}</Badge> : null);
 
 function signOut() {
   request("POST", "/dashboard/logout").then(forgetSession, (failure) => {

@@ -8,8 +8,9 @@ import { durationChoices, Select, type Choices } from "../components/form";
 import { Card, Loaded } from "../components/layout";
 import { PagedTable } from "../components/list";
 import { NodePage, type AtNode } from "../components/nodes";
+import { Prose } from "../components/prose";
 import { Badge, type Tone } from "../components/values";
-import { formatClock, formatDate, printable } from "../format";
+import { formatClock, formatDate } from "../format";
 import { queryText, useAddress } from "../state/address";
 import { t } from "../texts";
 
@@ -53,7 +54,10 @@ function Log({ node }: AtNode) {
                 kind: "prose",
                 cell: (row) => (
                   <code>
-                    {row.event} <span class="hint">{printable(row.fields)}</span>
+                    {row.event}{" "}
+                    <span class="hint">
+                      <Prose text={row.fields} />
+                    </span>
                   </code>
                 ),
               },

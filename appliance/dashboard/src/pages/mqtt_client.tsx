@@ -1,34 +1,27 @@
-import { useEffect, useRef, useState } from "preact/hooks";
+import { useEffect, useState } from "preact/hooks";
 import { showToast } from "../components/dialog";
 import { Checkbox, Field, Form, Select, type Choices, type FormValues } from "../components/form";
 import { Card, Empty, Notice, Page } from "../components/layout";
 import { nameColumn, numberColumn, Table } from "../components/table";
 import { Badge, Name } from "../components/values";
 import { formatClock, formatNumber, formatPayload } from "../format";
-import { MqttConnection } from "../mqtt/connection";
-import type { Message } from "../mqtt/packets";
+import type { MqttConnection } from "../mqtt/connection";
+import { connect, inbox, MESSAGES_MAX, subscribe, testClient, unsubscribe, type Received } from "../mqtt/test_client";
 import { isAdministrator } from "../state/session";
+import { useStore } from "../state/store";
 import { t } from "../texts";
 
-const MESSAGES_MAX = 100;
 const RENDER_INTERVAL_MS = 200;
 const QOS: Choices = ["0", "1", "2"].map((qos) => [qos, qos]);
 
-type Received = Message & { number: number; at: number };
-
-/** Keeps the newest messages, and renders them at an interval, so that a flood cannot block the page. */
+/** Returns the messages at an interval, so that a flood cannot block the page. */
 function useInbox() {
-  const newest = useRef<Received[]>([]);
-  const [messages, setMessages] = useState(newest.current);
+  const [messages, setMessages] = useState(inbox.get());
   useEffect(() => {
-    const timer = setInterval(() => setMessages(newest.current), RENDER_INTERVAL_MS);
+    const timer = setInterval(() => setMessages(inbox.get()), RENDER_INTERVAL_MS);
     return () => clearInterval(timer);
   }, []);
-  function add(message: Message) {
-    const number = (newest.current[0]?.number ?? 0) + 1;
-    newest.current = [{ ...message, number, at: Date.now() }, ...newest.current.slice(0, MESSAGES_MAX - 1)];
-  }
-  return { messages, add, clear: () => (newest.current = []) };
+  return messages;
 }
 
 export function MqttClientPage() {
@@ -42,30 +35,8 @@ export function MqttClientPage() {
 }
 
 function TestClient() {
-  const inbox = useInbox();
-  const attempt = useRef<MqttConnection>();
-  const [connection, setConnection] = useState<MqttConnection>();
-  const [cause, setCause] = useState("");
-  useEffect(() => () => attempt.current?.close(), []);
-
-  function onClose(why: string) {
-    setConnection(undefined);
-    setCause(why);
-  }
-
-  async function connect(value: FormValues) {
-    const credentials = { clientId: value("clientid"), username: value("username"), password: value("password") };
-    const made = (attempt.current = new MqttConnection(credentials, { onMessage: inbox.add, onClose }));
-    setCause("");
-    try {
-      await made.accepted;
-    } catch (failure) {
-      made.close();
-      throw failure;
-    }
-    setConnection(made);
-  }
-
+  const messages = useInbox();
+  const { connection, cause } = useStore(testClient);
   const state = connection && (
     <>
       <Badge tone="good">{t.connected}</Badge>
@@ -81,15 +52,15 @@ function TestClient() {
           <Subscribe connection={connection} />
         </div>
       ) : (
-        <Connect submit={connect} />
+        <Connect />
       )}
       <Card
         title={t.receivedMessages}
         hint={t.newestShown(formatNumber(MESSAGES_MAX))}
-        actions={<button onClick={inbox.clear}>{t.clear}</button>}
+        actions={<button onClick={() => inbox.set([])}>{t.clear}</button>}
       >
         <Table<Received>
-          rows={inbox.messages}
+          rows={messages}
           identify={(row) => row.number}
           empty={t.noMessages}
           columns={[
@@ -105,7 +76,9 @@ function TestClient() {
   );
 }
 
-function Connect({ submit }: { submit: (value: FormValues) => Promise<void> }) {
+function Connect() {
+  const submit = (value: FormValues) =>
+    connect({ clientId: value("clientid"), username: value("username"), password: value("password") });
   const [clientId] = useState(`dashboard-${Math.random().toString(16).slice(2, 8)}`);
   return (
     <Card title={t.connection} hint={t.mqttCredentials}>
@@ -141,15 +114,8 @@ function Publish({ connection }: { connection: MqttConnection }) {
 }
 
 function Subscribe({ connection }: { connection: MqttConnection }) {
-  const [filters, setFilters] = useState<string[]>([]);
-  async function add(value: FormValues) {
-    await connection.subscribe(value("filter"), Number(value("qos")));
-    setFilters((before) => [...new Set([...before, value("filter")])]);
-  }
-  async function remove(filter: string) {
-    await connection.unsubscribe(filter);
-    setFilters((before) => before.filter((other) => other !== filter));
-  }
+  const { filters } = useStore(testClient);
+  const add = (value: FormValues) => subscribe(connection, value("filter"), Number(value("qos")));
   return (
     <Card title={t.subscribe}>
       <Form label={t.subscribe} submit={add}>
@@ -158,10 +124,10 @@ function Subscribe({ connection }: { connection: MqttConnection }) {
           <Select label={t.qos} name="qos" choices={QOS} />
         </div>
       </Form>
-      {filters.map((filter) => (
+      {[...filters.keys()].map((filter) => (
         <div key={filter} class="heading pager">
           <Name text={filter} />
-          <Form label={t.unsubscribe} kind="plain" submit={() => remove(filter)} />
+          <Form label={t.unsubscribe} kind="plain" submit={() => unsubscribe(connection, filter)} />
         </div>
       ))}
     </Card>

@@ -4,7 +4,7 @@ import { Search } from "../components/filters";
 import { Card, Loaded, Notice } from "../components/layout";
 import { PagedTable } from "../components/list";
 import type { AtNode } from "../components/nodes";
-import { dateColumn, nameColumn, numberColumn, proseColumn } from "../components/table";
+import { causeColumn, dateColumn, nameColumn, numberColumn } from "../components/table";
 import { Badge } from "../components/values";
 import { formatNumber } from "../format";
 import { queryText, useAddress } from "../state/address";
@@ -53,7 +53,7 @@ export function PathAudit({ node, of }: AtNode & { of?: string }) {
                 numberColumn(t.dropped, (row) => row.dropped),
                 numberColumn(t.eventsMissing, (row) => (row.state === "unknown" ? null : row.missing)),
                 dateColumn(t.lastTally, (row) => row.tally_at),
-                proseColumn(t.reason, details),
+                causeColumn(t.reason, details),
               ]}
             />
           </>

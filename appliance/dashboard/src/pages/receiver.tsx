@@ -2,7 +2,7 @@ import type { Category, Chunk, Consumer, Input, Status } from "../api/documents"
 import { escaped } from "../api/request";
 import { useResource } from "../api/resource";
 import { Search } from "../components/filters";
-import { Card, Empty, Loaded } from "../components/layout";
+import { BackLink, Card, Empty, Loaded } from "../components/layout";
 import { List } from "../components/list";
 import { NodePage, type AtNode } from "../components/nodes";
 import { dateColumn, nameColumn, numberColumn, proseColumn, Table } from "../components/table";
@@ -115,11 +115,7 @@ function Categories({ node }: AtNode) {
 
 function Chunks({ node, category }: AtNode & { category: string }) {
   return (
-    <Card
-      title={t.chunks}
-      hint={printable(category)}
-      actions={<a href={linkTo("receiver", { node })}>← {t.categories}</a>}
-    >
+    <Card title={t.chunks} hint={printable(category)} actions={<BackLink detail="category" title={t.categories} />}>
       <List<Chunk>
         path={escaped`/receiver/categories/${category}/chunks`}
         query={{ node }}

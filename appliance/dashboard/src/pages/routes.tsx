@@ -1,4 +1,5 @@
 import type { DeadLetter, DeadLetterOutcome, Route, Status } from "../api/documents";
+import { isBehind } from "../api/lag";
 import { change } from "../api/request";
 import { useResource } from "../api/resource";
 import { useLive } from "../api/stream";
@@ -7,15 +8,14 @@ import { Checkbox, type FormValues } from "../components/form";
 import { Card, Page } from "../components/layout";
 import { ListOfNodes } from "../components/list";
 import { NodeFilter, type AtNode } from "../components/nodes";
-import { dateColumn, nameColumn, numberColumn, proseColumn, Table } from "../components/table";
+import { causeColumn, dateColumn, nameColumn, numberColumn, proseColumn, Table } from "../components/table";
 import { Badge } from "../components/values";
 import { formatBytes, formatDuration } from "../format";
 import { queryText, useAddress } from "../state/address";
 import { t } from "../texts";
-import { BEHIND_SECONDS, formatDrain, healthOf } from "./overview/link_health";
+import { formatDrain, healthOf } from "./overview/link_health";
 
 const LETTERS_MAX = 50;
-const isBehind = (row: Route) => row.oldest_unacked_seconds >= BEHIND_SECONDS;
 
 export function RoutesPage() {
   return (
@@ -33,7 +33,8 @@ function RouteState(row: Route & AtNode) {
     ({ node, route, upstream }) => node === row.node && route === row.route && upstream === row.target,
   );
   if (link && link.state !== "ready") return <Badge tone={healthOf(link).tone}>{healthOf(link).title}</Badge>;
-  return <Badge tone={isBehind(row) ? "warn" : "good"}>{isBehind(row) ? t.behind : t.keepingUp}</Badge>;
+  const behind = isBehind(row.oldest_unacked_seconds);
+  return <Badge tone={behind ? "warn" : "good"}>{behind ? t.behind : t.keepingUp}</Badge>;
 }
 
 function Routes() {
@@ -51,7 +52,11 @@ function Routes() {
           { title: t.state, cell: (row) => <RouteState {...row} /> },
           numberColumn(t.waiting, (row) => row.waiting_bytes, formatBytes),
           numberColumn(t.lag, (row) => row.oldest_unacked_seconds, formatDuration),
-          { title: t.timeToDrain, kind: "number", cell: (row) => formatDrain(row.drain_seconds, isBehind(row)) },
+          {
+            title: t.timeToDrain,
+            kind: "number",
+            cell: (row) => formatDrain(row.drain_seconds, isBehind(row.oldest_unacked_seconds)),
+          },
           numberColumn(t.delivered, (row) => row.delivered),
           numberColumn(t.dropped, (row) => row.dropped),
           numberColumn(t.rejected, (row) => row.dead_lettered - row.retried),
@@ -88,7 +93,7 @@ function DeadLetters() {
           nameColumn(t.node, (row) => row.node),
           nameColumn(t.category, (row) => row.category),
           numberColumn(t.events, (row) => row.events),
-          proseColumn(t.reason, (row) => row.reason),
+          causeColumn(t.reason, (row) => row.reason),
           dateColumn(t.time, (row) => row.at_ms ?? null),
         ]}
         actions={(row) => (
@@ -130,7 +135,7 @@ function UnreadFiles() {
         rows={rows}
         identify={(row) => row.path}
         empty={t.noMatch}
-        columns={[proseColumn(t.file, (row) => row.path), proseColumn(t.reason, (row) => row.reason)]}
+        columns={[proseColumn(t.file, (row) => row.path), causeColumn(t.reason, (row) => row.reason)]}
       />
     </Card>
   );

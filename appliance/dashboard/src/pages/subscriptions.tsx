@@ -4,13 +4,20 @@ import { Search } from "../components/filters";
 import { Card, Page, Tabs } from "../components/layout";
 import { List } from "../components/list";
 import { NodeFilter } from "../components/nodes";
-import { nameColumn, numberColumn, proseColumn, type Column } from "../components/table";
-import { Name } from "../components/values";
+import { nameColumn, numberColumn, type Column } from "../components/table";
+import { printable } from "../format";
 import { linkTo, useAddress } from "../state/address";
 import { t } from "../texts";
 
+/** Leads to the subscribers of a filter, or to the members of a shared subscription. */
+const FilterLink = ({ topic }: { topic: string }) => (
+  <a href={linkTo("subscriptions", { topic })}>
+    <bdi>{printable(topic)}</bdi>
+  </a>
+);
+
 export const SUBSCRIPTION_COLUMNS: Column<Subscription>[] = [
-  proseColumn(t.topicFilter, (row) => row.topic),
+  { title: t.topicFilter, kind: "prose", cell: (row) => <FilterLink topic={row.topic} /> },
   numberColumn(t.qos, (row) => row.qos),
   { title: t.noLocal, cell: (row) => (row.nl ? t.yes : t.no) },
   { title: t.keepsRetain, cell: (row) => (row.rap ? t.yes : t.no) },
@@ -74,14 +81,7 @@ function Topics() {
         identify={(row) => row}
         empty={topic ? t.noMatch : t.noSubscriptions}
         columns={[
-          {
-            title: t.topicFilter,
-            cell: (row) => (
-              <a href={linkTo("subscriptions", { topic: row.topic })}>
-                <Name text={row.topic} />
-              </a>
-            ),
-          },
+          { title: t.topicFilter, kind: "prose", cell: (row) => <FilterLink topic={row.topic} /> },
           nameColumn(t.node, (row) => row.node),
         ]}
       />

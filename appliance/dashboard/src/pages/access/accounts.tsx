@@ -1,16 +1,19 @@
 import type { Account } from "../../api/documents";
 import { change, escaped } from "../../api/request";
 import { Action } from "../../components/dialog";
+import { Search } from "../../components/filters";
 import { Field } from "../../components/form";
 import { Card } from "../../components/layout";
 import { List } from "../../components/list";
 import { NewPassword, newPasswordOf } from "../../components/new_password";
 import { Remove } from "../../components/remove";
 import { dateColumn, nameColumn } from "../../components/table";
+import { useAddress } from "../../state/address";
 import { t } from "../../texts";
 import { ROLE_COLUMN, RoleField } from "./fields";
 
 export function Accounts() {
+  const { search } = useAddress().query;
   const add = (
     <Action
       label={t.addAccount}
@@ -28,11 +31,21 @@ export function Accounts() {
     </Action>
   );
   return (
-    <Card title={t.accounts} hint={t.accountsHint} actions={add}>
+    <Card
+      title={t.accounts}
+      hint={t.accountsHint}
+      actions={
+        <>
+          <Search name="search" label={t.search} />
+          {add}
+        </>
+      }
+    >
       <List<Account>
         path="/accounts"
+        query={{ like_username: search }}
         identify={(row) => row.username}
-        empty={t.noUsers}
+        empty={search ? t.noMatch : t.noUsers}
         actions={(row) => <AccountActions {...row} />}
         columns={[
           nameColumn(t.username, (row) => row.username),

@@ -1,26 +1,53 @@
 import type { ApiKey, NewKey } from "../../api/documents";
 import { change, escaped } from "../../api/request";
+import { nodeTime } from "../../api/stream";
+import { Copyable } from "../../components/copyable";
 import { Action, showDialog } from "../../components/dialog";
-import { Field, type FormValues } from "../../components/form";
+import { Search } from "../../components/filters";
+import { ExpiryField, expiryOf, Field, type FormValues } from "../../components/form";
 import { Card, Notice } from "../../components/layout";
 import { List } from "../../components/list";
 import { Remove } from "../../components/remove";
 import { dateColumn, expiryColumn, nameColumn, proseColumn } from "../../components/table";
+import { Badge } from "../../components/values";
+import { useAddress } from "../../state/address";
 import { t } from "../../texts";
-import { ExpiryField, expiryOf, ROLE_COLUMN, RoleField } from "./fields";
+import { ROLE_COLUMN, RoleField } from "./fields";
 
 function showSecret({ api_key, api_secret }: NewKey) {
   showDialog(
     t.keyCreated,
     <>
       <Notice tone="warn">{t.secretOnce}</Notice>
-      <Field label={t.name} value={api_key} readOnly />
-      <Field label={t.secret} value={api_secret} readOnly onFocus={(event) => event.currentTarget.select()} />
+      <Copyable label={t.name} text={api_key} />
+      <Copyable label={t.secret} text={api_secret} />
     </>,
   );
 }
 
+function KeyState({ enable, expired_at }: ApiKey) {
+  if (Date.parse(expired_at) <= nodeTime()) return <Badge tone="bad">{t.expired}</Badge>;
+  return <Badge tone={enable ? "good" : "warn"}>{enable ? t.enabled : t.disabled}</Badge>;
+}
+
+function KeyActions({ name, enable }: ApiKey) {
+  const path = escaped`/api_key/${name}`;
+  return (
+    <>
+      <Action
+        label={enable ? t.disable : t.enable}
+        subject={name}
+        effect={enable ? t.removeKeyEffect : t.enableKeyEffect}
+        run={() => change("PUT", path, { enable: !enable })}
+        done={t.saved}
+      />
+      <Remove subject={name} effect={t.removeKeyEffect} path={path} />
+    </>
+  );
+}
+
 export function ApiKeys() {
+  const { search } = useAddress().query;
   const run = (value: FormValues) =>
     change<NewKey>("POST", "/api_key", {
       name: value("name"),
@@ -41,20 +68,31 @@ export function ApiKeys() {
     </Action>
   );
   return (
-    <Card title={t.apiKeys} hint={t.apiKeysHint} actions={add}>
+    <Card
+      title={t.apiKeys}
+      hint={t.apiKeysHint}
+      actions={
+        <>
+          <Search name="search" label={t.search} />
+          {add}
+        </>
+      }
+    >
       <List<ApiKey>
         path="/api_key"
+        query={{ like_name: search }}
         identify={(row) => row.name}
-        empty={t.noKeys}
+        empty={search ? t.noMatch : t.noKeys}
         columns={[
           nameColumn(t.name, (row) => row.name),
+          { title: t.state, cell: (row) => <KeyState {...row} /> },
           ROLE_COLUMN,
           proseColumn(t.categories, (row) => row.categories?.join(", ") ?? ""),
           dateColumn(t.created, (row) => row.created_at),
           expiryColumn((row) => (row.expired_at === "infinity" ? null : row.expired_at)),
           proseColumn(t.description, (row) => row.desc),
         ]}
-        actions={(row) => <Remove subject={row.name} effect={t.removeKeyEffect} path={escaped`/api_key/${row.name}`} />}
+        actions={(row) => <KeyActions {...row} />}
       />
     </Card>
   );

@@ -1,6 +1,5 @@
 import type { Rule, User } from "../../api/documents";
-import { timeAfter } from "../../api/stream";
-import { durationChoices, Select, type Choices, type FormValues } from "../../components/form";
+import { Select, type Choices } from "../../components/form";
 import type { Column } from "../../components/table";
 import { ROLE_TITLES, type Role } from "../../state/session";
 import { t } from "../../texts";
@@ -18,9 +17,3 @@ export const ROLE_COLUMN: Column<{ role: Role | "consumer" }> = {
 export const RoleField = ({ more = [], present }: { more?: Choices; present?: Role }) => (
   <Select label={t.role} name="role" choices={[...Object.entries(ROLE_TITLES), ...more]} present={present} />
 );
-
-export function ExpiryField({ seconds }: { seconds: number[] }) {
-  return <Select label={t.expiresAfter} name="expiry" choices={[...durationChoices(...seconds), ["", t.never]]} />;
-}
-
-export const expiryOf = (value: FormValues) => (value("expiry") ? timeAfter(Number(value("expiry"))) : undefined);

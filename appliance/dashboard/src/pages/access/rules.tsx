@@ -1,12 +1,14 @@
 import type { Rule } from "../../api/documents";
 import { change } from "../../api/request";
 import { Action } from "../../components/dialog";
+import { Search } from "../../components/filters";
 import { Field, Select, type FormValues } from "../../components/form";
 import { Card } from "../../components/layout";
 import { List } from "../../components/list";
 import { Remove } from "../../components/remove";
 import { nameColumn, proseColumn } from "../../components/table";
 import { Badge } from "../../components/values";
+import { useAddress } from "../../state/address";
 import { t } from "../../texts";
 import { ORIGIN_COLUMN } from "./fields";
 
@@ -19,12 +21,23 @@ const SHOWN_OPERATIONS = { ...OPERATIONS, receive: t.receive };
 const topicsOf = (rule: Rule) => rule.topics.join(", ") || t.any;
 
 export function Rules() {
+  const { search } = useAddress().query;
   return (
-    <Card title={t.rules} hint={t.rulesHint} actions={<AddRule />}>
+    <Card
+      title={t.rules}
+      hint={t.rulesHint}
+      actions={
+        <>
+          <Search name="search" label={t.search} />
+          <AddRule />
+        </>
+      }
+    >
       <List<Rule>
         path={PATH}
+        query={{ like: search }}
         identify={(row) => row}
-        empty={t.noRules}
+        empty={search ? t.noMatch : t.noRules}
         columns={[
           proseColumn(t.topics, topicsOf),
           {

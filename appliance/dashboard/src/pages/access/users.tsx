@@ -1,11 +1,13 @@
 import type { User } from "../../api/documents";
 import { change, escaped } from "../../api/request";
 import { Action } from "../../components/dialog";
+import { Search } from "../../components/filters";
 import { Checkbox, Field } from "../../components/form";
 import { Card } from "../../components/layout";
 import { List } from "../../components/list";
 import { Remove } from "../../components/remove";
 import { nameColumn } from "../../components/table";
+import { useAddress } from "../../state/address";
 import { t } from "../../texts";
 import { ORIGIN_COLUMN } from "./fields";
 
@@ -16,6 +18,7 @@ const Password = () => (
 );
 
 export function Users() {
+  const { search } = useAddress().query;
   const add = (
     <Action
       label={t.addUser}
@@ -35,11 +38,21 @@ export function Users() {
     </Action>
   );
   return (
-    <Card title={t.mqttUsers} hint={t.usersHint} actions={add}>
+    <Card
+      title={t.mqttUsers}
+      hint={t.usersHint}
+      actions={
+        <>
+          <Search name="search" label={t.search} />
+          {add}
+        </>
+      }
+    >
       <List<User>
         path={PATH}
+        query={{ like_user_id: search }}
         identify={(row) => row.user_id}
-        empty={t.noUsers}
+        empty={search ? t.noMatch : t.noUsers}
         actions={(row) => row.origin === "api" && <UserActions {...row} />}
         columns={[
           nameColumn(t.username, (row) => row.user_id),

@@ -1,7 +1,7 @@
 import type { Client, SessionMessage } from "../../api/documents";
 import { escaped, type ListPage } from "../../api/request";
 import { useResource } from "../../api/resource";
-import { Card, Empty, Loaded, Page } from "../../components/layout";
+import { BackLink, Card, Empty, Loaded, Notice, Page } from "../../components/layout";
 import { List, PagedTable } from "../../components/list";
 import { dateColumn, nameColumn, numberColumn, proseColumn } from "../../components/table";
 import { Fact, Name } from "../../components/values";
@@ -19,7 +19,7 @@ export function ClientDetail({ clientid }: { clientid: string }) {
   const client = found.data?.data[0];
   return (
     <>
-      <a href={linkTo("clients")}>← {t.allClients}</a>
+      <BackLink detail="id" title={t.allClients} />
       <Page title={printable(clientid)} actions={client && <ClientActions {...client} />}>
         <Loaded from={found}>{() => (client ? <SessionCards client={client} /> : <Empty text={t.noSession} />)}</Loaded>
       </Page>
@@ -31,6 +31,11 @@ function SessionCards({ client }: { client: Client }) {
   const { clientid, node } = client;
   return (
     <>
+      {client.banned && (
+        <Notice tone="warn">
+          {t.banApplies} <a href={linkTo("access", { tab: "bans" })}>{t.bans}</a>
+        </Notice>
+      )}
       <Card title={t.session} actions={<ClientState {...client} />}>
         <dl class="facts padded">
           <Fact label={t.node}>{node}</Fact>

@@ -3,9 +3,10 @@ import { useResource } from "../../api/resource";
 import { useNodes } from "../../api/stream";
 import { Card, Loaded, Notice, Page } from "../../components/layout";
 import { NodeState } from "../../components/nodes";
+import { Prose } from "../../components/prose";
 import { nameColumn, numberColumn, Table } from "../../components/table";
 import { Name } from "../../components/values";
-import { formatDuration, NONE, printable } from "../../format";
+import { formatDuration, NONE } from "../../format";
 import { t } from "../../texts";
 import { Invitations, Leave, MembershipActions } from "./membership";
 import { Evacuate, Moves } from "./moves";
@@ -22,7 +23,11 @@ export function ClusterPage() {
         {() => (
           <>
             {!cluster && <Notice tone="neutral">{t.noCluster}</Notice>}
-            {membership?.cause && <Notice tone="warn">{printable(membership.cause)}</Notice>}
+            {membership?.cause && (
+              <Notice tone="warn">
+                <Prose text={membership.cause} />
+              </Notice>
+            )}
             <Nodes membership={membership} />
             <Moves />
             {cluster && <Replication />}
@@ -74,7 +79,9 @@ function Nodes({ membership }: { membership?: Membership }) {
             cell: (row) => (
               <>
                 <NodeState state={row.state} />
-                <small>{printable(row.cause)}</small>
+                <small>
+                  <Prose text={row.cause} />
+                </small>
               </>
             ),
           },

@@ -3,7 +3,7 @@ import { change, request } from "../../api/request";
 import { confirmAction, showDialog } from "../../components/dialog";
 import { durationChoices, Select, type FormValues } from "../../components/form";
 import { Notice } from "../../components/layout";
-import { printable } from "../../format";
+import { Prose } from "../../components/prose";
 import { t } from "../../texts";
 import { Difference } from "./difference";
 import type { Draft, Findings } from "./types";
@@ -14,8 +14,12 @@ export function Diagnostics({ diagnostics }: Findings) {
       {diagnostics.map(({ severity, line, message, hint }) => (
         <Notice tone={severity === "error" ? "bad" : "warn"}>
           {line > 0 && <strong>{t.lineNumber(`${line}`)} </strong>}
-          {message}
-          {hint && <p>{hint}</p>}
+          <Prose text={message} />
+          {hint && (
+            <p>
+              <Prose text={hint} />
+            </p>
+          )}
         </Notice>
       ))}
     </>
@@ -38,7 +42,7 @@ export async function reviewDraft({ text, base }: Draft, applied: () => void) {
         ?.filter(({ state }) => state !== "accepted")
         .map(({ node, state, error }) => (
           <Notice tone={state === "refused" ? "bad" : "warn"}>
-            {node}: {printable(error || t.unreachable)}
+            <Prose text={`${node}: ${error || t.unreachable}`} />
           </Notice>
         ))}
     </>

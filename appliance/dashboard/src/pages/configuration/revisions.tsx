@@ -11,7 +11,7 @@ import { useResource } from "../../api/resource";
 import { Action } from "../../components/dialog";
 import { Card, Loaded } from "../../components/layout";
 import { PagedTable } from "../../components/list";
-import { dateColumn, nameColumn, numberColumn, proseColumn, Table } from "../../components/table";
+import { causeColumn, dateColumn, nameColumn, numberColumn, proseColumn, Table } from "../../components/table";
 import { Badge } from "../../components/values";
 import { NONE } from "../../format";
 import { t } from "../../texts";
@@ -100,7 +100,7 @@ export function Rollout() {
               nameColumn(t.node, (row) => row.node),
               { title: t.state, cell: (row) => STATES[row.state] },
               numberColumn(t.revision, (row) => (row.state === "unreachable" ? null : row.revision)),
-              proseColumn(t.error, (row) => row.error),
+              causeColumn(t.error, (row) => row.error),
             ]}
             actions={({ node, state }) =>
               state === "failed" && (

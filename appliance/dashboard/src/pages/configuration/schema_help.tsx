@@ -2,6 +2,7 @@ import type { Schema, Setting } from "../../api/documents";
 import { useResource } from "../../api/resource";
 import { Search } from "../../components/filters";
 import { Card, Empty, Loaded } from "../../components/layout";
+import { Prose } from "../../components/prose";
 import { Badge } from "../../components/values";
 import { useAddress } from "../../state/address";
 import { t } from "../../texts";
@@ -57,7 +58,9 @@ function Entry(setting: Setting & { table: string }) {
         </code>
         {setting.scope === "node" && <Badge tone="neutral">{t.onMachine}</Badge>}
       </div>
-      <p lang="en">{setting.help}</p>
+      <p lang="en">
+        <Prose text={setting.help} />
+      </p>
       <small>{details.filter(Boolean).join(" · ")}</small>
     </li>
   );

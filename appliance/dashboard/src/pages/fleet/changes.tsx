@@ -2,7 +2,7 @@
 import type { Diff, Rollout } from "../../api/documents";
 import { escaped } from "../../api/request";
 import { useResource } from "../../api/resource";
-import { Command } from "../../components/command";
+import { Copyable } from "../../components/copyable";
 import { Card, Empty, Loaded } from "../../components/layout";
 import { formatDate, formatNumber, printable } from "../../format";
 import { t } from "../../texts";
@@ -37,8 +37,8 @@ function WayBack({ way_back: way }: Diff) {
   return (
     <div class="stack padded">
       <p>{t.wayBackTo(formatDate(way.signed_at))}</p>
-      <Command label={t.keyOnManager} text={way.command} />
-      <Command label={t.keyElsewhere} text={way.remote_command} />
+      <Copyable label={t.keyOnManager} text={way.command} />
+      <Copyable label={t.keyElsewhere} text={way.remote_command} />
     </div>
   );
 }

@@ -3,11 +3,11 @@ import { change, escaped, type ListPage } from "../../api/request";
 import { useResource } from "../../api/resource";
 import { Action } from "../../components/dialog";
 import { GatewayLink, GatewayState, isPresent } from "../../components/gateways";
-import { Card, Loaded, Notice, Page } from "../../components/layout";
-import { nameColumn, numberColumn, proseColumn, Table } from "../../components/table";
+import { BackLink, Card, Loaded, Notice, Page } from "../../components/layout";
+import { causeColumn, nameColumn, numberColumn, proseColumn, Table } from "../../components/table";
 import { Badge, Fact, Name } from "../../components/values";
 import { formatBytes, formatDate, formatDuration, formatNumber, NONE, printable } from "../../format";
-import { linkTo } from "../../state/address";
+import { linkTo, returnToList } from "../../state/address";
 import { t } from "../../texts";
 import { PathAudit } from "../path_audit";
 import { Adopt, Revoke } from "./certificates";
@@ -20,7 +20,7 @@ const known = (value: number | null, format: (value: number) => string) => (valu
 function Forget({ name }: { name: string }) {
   async function forget() {
     await change("DELETE", escaped`/fleet/gateways/${name}`);
-    location.hash = linkTo("fleet");
+    returnToList("name");
   }
   return <Action label={t.forget} subject={name} effect={t.forgetEffect} kind="danger" run={forget} done={t.removed} />;
 }
@@ -29,7 +29,7 @@ export function GatewayDetail({ name }: { name: string }) {
   const found = useResource<GatewayDetails>(escaped`/fleet/gateways/${name}`);
   return (
     <>
-      <a href={linkTo("fleet")}>← {t.allGateways}</a>
+      <BackLink detail="name" title={t.allGateways} />
       <Page title={printable(name)} actions={found.data && <Controls {...found.data} />}>
         <Loaded from={found}>{(gateway) => <Cards gateway={gateway} />}</Loaded>
       </Page>
@@ -136,7 +136,7 @@ function Routes({ gateway }: { gateway: GatewayDetails }) {
         columns={[
           nameColumn(t.route, (row) => row.route),
           nameColumn(t.upstream, (row) => row.upstream),
-          proseColumn(t.state, (row) => stateOf(row).filter(Boolean).join(": ")),
+          causeColumn(t.state, (row) => stateOf(row).filter(Boolean).join(": ")),
           numberColumn(t.eventsPerSecond, (row) => (present && gateway.rate_current ? row.events_rate : null)),
           numberColumn(present ? t.waiting : t.waitingThen, (row) => row.waiting_bytes, formatBytes),
           numberColumn(t.lag, (row) => (present ? row.lag_seconds : null), formatDuration),

@@ -1,9 +1,10 @@
 // The desired state of one gateway, and how its reported state differs.
 import type { Difference, Gateway } from "../../api/documents";
 import { Card } from "../../components/layout";
+import { Prose } from "../../components/prose";
 import { dateColumn, Table } from "../../components/table";
 import { Badge, Fact } from "../../components/values";
-import { formatDate, NONE, printable } from "../../format";
+import { formatDate, NONE } from "../../format";
 import { t } from "../../texts";
 import { GroupLink, Phase } from "./rollouts";
 
@@ -15,7 +16,11 @@ export function Plan({ gateway: { group, plan } }: { gateway: Gateway }) {
         <Fact label={t.state}>{plan ? <Phase id={plan.phase} /> : t.noPlan}</Fact>
         {plan && <Fact label={t.signed}>{formatDate(plan.signed_at)}</Fact>}
       </dl>
-      {plan?.detail && <p class="padded cause">{printable(plan.detail)}</p>}
+      {plan?.detail && (
+        <p class="padded cause">
+          <Prose text={plan.detail} />
+        </p>
+      )}
     </Card>
   );
 }
@@ -35,8 +40,14 @@ export function Differences({ gateway: { differences, state, plan } }: { gateway
             cell: (row) => (
               <>
                 <strong>{row.kind}</strong>
-                <small>{printable(row.text)}</small>
-                {row.remedy && <small>{`${t.remedy}: ${printable(row.remedy)}`}</small>}
+                <small>
+                  <Prose text={row.text} />
+                </small>
+                {row.remedy && (
+                  <small>
+                    <Prose text={`${t.remedy}: ${row.remedy}`} />
+                  </small>
+                )}
               </>
             ),
           },

@@ -6,9 +6,10 @@ import { Search } from "../../components/filters";
 import { GatewayLink } from "../../components/gateways";
 import { Card, Loaded, Notice } from "../../components/layout";
 import { List, PagedTable } from "../../components/list";
-import { dateColumn, numberColumn, proseColumn, Table } from "../../components/table";
+import { Prose } from "../../components/prose";
+import { causeColumn, dateColumn, numberColumn, Table } from "../../components/table";
 import { Badge, Bar, Name, type Tone } from "../../components/values";
-import { formatNumber, printable } from "../../format";
+import { formatNumber } from "../../format";
 import { linkTo, useAddress } from "../../state/address";
 import { t } from "../../texts";
 import { Changes } from "./changes";
@@ -95,7 +96,7 @@ function Waves({ rollout }: { rollout: Rollout }) {
     <Card title={t.wavesOf(rollout.group)} actions={<Control {...rollout} />}>
       {rollout.reason && (
         <Notice tone={rollout.state === "stopped" ? "bad" : "warn"} lasting>
-          {printable(rollout.reason)}
+          <Prose text={rollout.reason} />
         </Notice>
       )}
       <Table
@@ -137,7 +138,7 @@ function Places({ group }: { group: string }) {
           { title: t.state, cell: (row) => <Phase id={row.phase} /> },
           numberColumn(t.wave, (row) => row.wave),
           dateColumn(t.time, (row) => row.reported_at),
-          proseColumn(t.reason, (row) => row.detail),
+          causeColumn(t.reason, (row) => row.detail),
         ]}
       />
     </Card>

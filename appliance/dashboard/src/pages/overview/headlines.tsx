@@ -4,6 +4,7 @@ import type { Link, Overview } from "../../api/documents";
 import { totalOf } from "../../api/overview";
 import { ClientLink, Kick } from "../../components/client_actions";
 import { Notice } from "../../components/layout";
+import { Prose } from "../../components/prose";
 import { Badge, Fact, Name, type Tone } from "../../components/values";
 import {
   formatByteRate,
@@ -15,7 +16,16 @@ import {
   sumOf,
 } from "../../format";
 import { t } from "../../texts";
-import { drainOf, healthOf, isHealthy, isOfAbsentGateway, lagOf, lastReportOf, receiversOf } from "./link_health";
+import {
+  drainOf,
+  hasShortQueue,
+  healthOf,
+  isHealthy,
+  isOfAbsentGateway,
+  lagOf,
+  lastReportOf,
+  receiversOf,
+} from "./link_health";
 
 /** A client is marked if it sends at least this rate and this share of all messages. */
 const FLOOD = { rate: 100, share: 0.5 };
@@ -56,7 +66,10 @@ export function InterruptedLinks({ links }: { links: Link[] }) {
 export function WorstLink({ overview, absent }: { overview: Overview; absent: number }) {
   const [link, ...others] = overview.links
     .filter((one) => !isHealthy(one) && !isOfAbsentGateway(one))
-    .sort((one, other) => (other.lag_seconds ?? 0) - (one.lag_seconds ?? 0));
+    .sort(
+      (one, other) =>
+        Number(hasShortQueue(one)) - Number(hasShortQueue(other)) || (other.lag_seconds ?? 0) - (one.lag_seconds ?? 0),
+    );
   if (!link && (absent > 0 || overview.links.some((one) => one.events_rate === null))) return null;
   if (!link) return <HealthyLinks overview={overview} />;
   const { tone, title } = healthOf(link);
@@ -72,7 +85,9 @@ export function WorstLink({ overview, absent }: { overview: Overview; absent: nu
     <Headline title={link.lag_seconds ? t.worstLink : t.linkState} tone={tone} badge={title}>
       <p class="answer">
         <Name text={link.node} /> → <Name text={receiversOf(link)} />
-        <small>{printable(details.filter(Boolean).join(" · "))}</small>
+        <small>
+          <Prose text={details.filter(Boolean).join(" · ")} />
+        </small>
       </p>
       <dl class="figures">
         <Fact label={t.behindBy}>

@@ -1,11 +1,10 @@
 // The words for the state of a link. The headline, the map and the table use the same ones.
 import type { Link } from "../../api/documents";
+import { isBehind } from "../../api/lag";
 import type { Tone } from "../../components/values";
 import { formatDuration, NONE } from "../../format";
 import { t } from "../../texts";
 
-/** A link with less lag is keeping up: senders report every 5 s. */
-export const BEHIND_SECONDS = 10;
 const SHORT_QUEUE = { bytes: 1024 * 1024, seconds: 5 };
 
 const FAULTS: Record<Exclude<Link["state"], "ready">, Health> = {
@@ -22,13 +21,13 @@ interface Health {
 }
 
 /** Events keep their age over all hops, so a relay after a slow link has a lag although it passes them on at once. */
-function hasShortQueue({ waiting_bytes, waiting_events, events_rate }: Link): boolean {
+export function hasShortQueue({ waiting_bytes, waiting_events, events_rate }: Link): boolean {
   return waiting_bytes < SHORT_QUEUE.bytes && waiting_events < (events_rate ?? 0) * SHORT_QUEUE.seconds;
 }
 
 export function healthOf(link: Link): Health {
   if (link.state !== "ready") return FAULTS[link.state] ?? FAULTS.unknown;
-  if ((link.lag_seconds ?? 0) >= BEHIND_SECONDS && !hasShortQueue(link)) return { tone: "warn", title: t.behind };
+  if (isBehind(link.lag_seconds)) return { tone: "warn", title: t.behind };
   // The link may be cut, or its events may have paused. Only the next heartbeat tells, so this is no fault yet.
   return link.events_rate === null
     ? { tone: "neutral", title: t.noRecentEvents }

@@ -2,6 +2,7 @@
 import type { NodeSummary, Rollout } from "../../api/documents";
 import { totalOf } from "../../api/overview";
 import { Notice } from "../../components/layout";
+import { Prose } from "../../components/prose";
 import { formatNumber, printable } from "../../format";
 import { linkTo } from "../../state/address";
 import { t } from "../../texts";
@@ -23,7 +24,7 @@ export function UnfinishedRollouts({ rollouts }: { rollouts: Rollout[] }) {
       {all.slice(0, SHOWN_MAX).map(({ group, tone, title, reason, done, gateways }) => (
         <Notice key={group} tone={tone} lasting>
           <a href={linkTo("fleet", { tab: "rollouts", group })}>{title(printable(group))}</a>{" "}
-          {t.doneOf(formatNumber(done), formatNumber(gateways))} {printable(reason)}
+          {t.doneOf(formatNumber(done), formatNumber(gateways))} <Prose text={reason} />
         </Notice>
       ))}
       {all.length > SHOWN_MAX && (

@@ -4,9 +4,10 @@ import { Filter } from "../../components/filters";
 import type { Choices } from "../../components/form";
 import { Card } from "../../components/layout";
 import { PagedTable } from "../../components/list";
+import { Prose } from "../../components/prose";
 import { nameColumn, numberColumn, Table } from "../../components/table";
 import { Badge, Bar } from "../../components/values";
-import { formatByteRate, formatBytes, formatNumber, printable } from "../../format";
+import { formatByteRate, formatBytes, formatNumber } from "../../format";
 import { useAddress } from "../../state/address";
 import { t } from "../../texts";
 import { drainOf, healthOf, isOfAbsentGateway, lagOf, lastReportOf, receiversOf } from "./link_health";
@@ -50,7 +51,7 @@ function LinkState({ link }: { link: Link }) {
   return (
     <>
       <Badge tone={tone}>{title}</Badge>
-      <small>{link.stale ? lastReportOf(link) : printable(link.cause)}</small>
+      <small>{link.stale ? lastReportOf(link) : <Prose text={link.cause} />}</small>
     </>
   );
 }
