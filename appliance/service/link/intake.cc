@@ -62,6 +62,8 @@ struct Intake::Arrival {
   std::vector<link::Range> fresh;
   std::move_only_function<void(bool)> done;  // of publish()
   std::function<void(bool)> filtered;        // of EntryFilters::count()
+
+  void acknowledge(Intake& intake);
 };
 
 Intake::Intake(IntakeOptions options, port::Loop& loop, port::KeyedStore& store, commit::Committer& committer,
@@ -76,10 +78,9 @@ Intake::Intake(IntakeOptions options, port::Loop& loop, port::KeyedStore& store,
       streams_(link::ReceiverStreams::make(options_.far_ranges_max)),
       holds_(options_, placer_, *streams_, sink),
       totals_(std::string(kCountersKey), options_.routes),
+      spare_acks_(loop, [this] { commit_soon(committer_, *this); }),
       retry_(loop.make_timer()),
-      sweep_(loop.make_timer()) {
-  spared_.timer = loop.make_timer();
-}
+      sweep_(loop.make_timer()) {}
 
 Intake::~Intake() {
   *alive_ = false;
@@ -254,9 +255,7 @@ void Intake::dirty(const link::StreamKey& key) {
 
 void Intake::begin(port::WriteBatch& entries) {
   WallTime now = loop_.wall_now();
-  spared_.timer->cancel();
-  entries.append(std::exchange(spared_.removals, {}));
-  dirty_.merge(std::exchange(spared_.streams, {}));
+  dirty_.merge(spare_acks_.take(entries));
   for (const link::StreamKey& key : std::exchange(dirty_, {})) {
     if (streams_->known(key))
       entries.put(link::store_key(key), streams_->value(key, now));
@@ -284,26 +283,31 @@ void Intake::committed(const std::shared_ptr<Arrival>& arrival, const Result<>& 
     return;
   }
   if (options_.seen) options_.seen->durable(placed.marks);
-  committer_.copies().wait([this, alive = alive_, arrival, &placed, &key, &client] {
-    if (!*alive) return;
-    if (arrival->done) arrival->done(true);
-    streams_->commit(key, arrival->fresh);
-    sessions_.stored(key);
-    for (GapSeen& gap : placed.gaps) {
-      if (gaps_.size() == kGapsShown) gaps_.pop_front();
-      gaps_.push_back(std::move(gap));
-    }
-    if (client) {
-      client->acknowledge(key.stream, ack_of(*streams_, placed, arrival->whole, arrival->wants_far));
-      client->consumed(arrival->frame_bytes);
-    }
-    // Checked after the commit, so that events in flight are kept; the limit is exceeded by at most one window.
-    for (size_t i = 0; i < options_.routes.size(); ++i) {
-      const IntakeRoute& r = options_.routes[i];
-      if (r.log && std::ranges::find(placed.needs, r.log) != placed.needs.end() && r.full())
-        hold(key, {.text = full_queue(options_, i), .route = i});
-    }
+  committer_.copies().wait([this, alive = alive_, arrival] {
+    if (*alive) arrival->acknowledge(*this);
   });
+}
+
+/// Requires that the events are durable, also in the copy of their spool.
+void Intake::Arrival::acknowledge(Intake& intake) {
+  const link::StreamKey& key = placed.key;
+  if (done) done(true);
+  intake.streams_->commit(key, fresh);
+  intake.sessions_.stored(key);
+  for (GapSeen& gap : placed.gaps) {
+    if (intake.gaps_.size() == kGapsShown) intake.gaps_.pop_front();
+    intake.gaps_.push_back(std::move(gap));
+  }
+  if (client) {
+    client->acknowledge(key.stream, ack_of(*intake.streams_, placed, whole, wants_far));
+    client->consumed(frame_bytes);
+  }
+  // Checked after the commit, so that events in flight are kept; the limit is exceeded by at most one window.
+  for (size_t i = 0; i < intake.options_.routes.size(); ++i) {
+    const IntakeRoute& r = intake.options_.routes[i];
+    if (r.log && std::ranges::find(placed.needs, r.log) != placed.needs.end() && r.full())
+      intake.hold(key, {.text = full_queue(intake.options_, i), .route = i});
+  }
 }
 
 /// Holds the stream until none of the reasons exists.
@@ -364,14 +368,12 @@ void Intake::far_reached(const std::string& route, link::Range records) {
     for (const auto& range : ack.far) streams_->far(key, range.first, range.last);
   if (reached->only_spare) {
     far_acks_.sent(route, records);
-    spared_.removals.append(std::move(reached->removals));
+    std::set<link::StreamKey> changed;
     for (const auto& [key, ack] : reached->acks) {
-      spared_.streams.insert(key);
+      changed.insert(key);
       if (auto client = sessions_.any(key)) client->acknowledge(key.stream, ack);
     }
-    if (spared_.wait == Duration::zero()) return commit_soon(committer_, *this);
-    if (!spared_.timer->pending()) spared_.timer->start(spared_.wait, [this] { commit_soon(committer_, *this); });
-    return;
+    return spare_acks_.add(std::move(reached->removals), std::move(changed));
   }
   for (const auto& [key, ack] : reached->acks) dirty(key);
   committer_.request({}, std::move(reached->removals),
@@ -385,11 +387,6 @@ void Intake::far_reached(const std::string& route, link::Range records) {
                        for (const auto& [key, ack] : acks)
                          if (auto client = sessions_.any(key)) client->acknowledge(key.stream, ack);
                      });
-}
-
-void Intake::finish() {
-  spared_.wait = Duration::zero();
-  if (!spared_.removals.empty()) commit_soon(committer_, *this);
 }
 
 void Intake::sweep_idle() {

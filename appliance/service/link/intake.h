@@ -30,6 +30,7 @@
 #include "service/link/event_placer.h"
 #include "service/link/hold_check.h"
 #include "service/link/pending_far_acks.h"
+#include "service/link/spare_acks.h"
 #include "service/link/stream_sessions.h"
 #include "store/chunk/files_sink.h"
 #include "store/commit/committer.h"
@@ -100,7 +101,7 @@ class Intake : public commit::Participant {
   /// after this is durable here. Call it at the start as well, for messages that a crash prevented.
   void far_reached(const std::string& route, link::Range records);
   /// Writes the changes that wait for another commit, and delays no later ones. Call it before an orderly end.
-  void finish();
+  void finish() { spare_acks_.finish(); }
 
   /// Counts only durable events.
   const IntakeCounters& counters() const { return totals_.durable(); }
@@ -146,13 +147,7 @@ class Intake : public commit::Participant {
   std::set<link::StreamKey> dirty_;             // to be written with the next group
   IntakeTotals totals_;
   std::map<link::StreamKey, link::Checkpoint> closed_;  // to be written with the next group
-  /// Far acknowledgements for spare copies that are sent, and not stored yet. A crash only repeats them.
-  struct {
-    port::WriteBatch removals;
-    std::set<link::StreamKey> streams;
-    std::unique_ptr<port::Timer> timer;
-    Duration wait = std::chrono::seconds(1);  // as long as a cursor waits, whose sync they then share
-  } spared_;
+  SpareAcks spare_acks_;
   std::deque<GapSeen> gaps_;
   std::unique_ptr<port::Timer> retry_;
   std::unique_ptr<port::Timer> sweep_;
