@@ -1,6 +1,9 @@
 #include "node/spare_limits.h"
 
 #include <algorithm>
+#include <iterator>
+#include <map>
+#include <optional>
 #include <utility>
 
 namespace ph::node {
@@ -14,6 +17,35 @@ constexpr uint64_t kSegmentMin = 256 * 1024;
 
 uint64_t half_above(uint64_t amount, uint64_t kept) {
   return (amount - std::min(amount, kept)) / 2;
+}
+
+/// The part of a disk that spare copies may use.
+struct SpareBudget {
+  uint64_t bytes = 0;
+  uint64_t inodes = 0;
+  bool urgent = false;  // the disk is about to refuse events, so even the last copy of an event must go
+};
+
+/// `refused`: bytes for which the disk has just had no room. Returns nullopt if the free space is unknown.
+std::optional<SpareBudget> budget_of(commit::DiskReserve& disk, uint64_t spare_bytes, uint64_t spare_files,
+                                     uint64_t refused) {
+  const auto space = disk.space_without_spare_copies();
+  if (!space) return std::nullopt;
+  const uint64_t reserve = disk.reserve_of(*space), inodes_kept = commit::DiskReserve::inodes_of(*space);
+  const uint64_t inodes = space->inodes == 0 ? UINT64_MAX : half_above(space->inodes_available, 2 * inodes_kept);
+  return SpareBudget{.bytes = inodes == 0 ? 0 : half_above(space->available, 2 * reserve + refused),
+                     .inodes = inodes,
+                     .urgent = space->available < spare_bytes + refused + reserve + reserve / 2 ||
+                               (space->inodes > 0 && space->inodes_available < spare_files + inodes_kept * 3 / 2)};
+}
+
+agent::SpareFiles spare_files_of(const agent::Agent* agent) {
+  return agent ? agent->spare_files() : agent::SpareFiles{};
+}
+
+/// A budget of 0 also allows no empty file.
+bool exceeds(uint64_t bytes, uint64_t budget) {
+  return budget == 0 || bytes > budget;
 }
 
 }  // namespace
@@ -108,45 +140,49 @@ void SpareLimits::apply_size_max(const RouteQueue& queue) {
 
 /// Returns the bytes that spare copies may have on this disk.
 uint64_t SpareLimits::apply_disk(commit::DiskReserve& disk, Logs logs, agent::Agent* agent) {
-  const auto of_files = [&] { return agent ? agent->spare_files() : agent::SpareFiles{}; };
-  const auto bytes_of = [](const Log& log) { return log.retention->spare().spare_bytes; };
-  const auto bytes = [&] {
-    uint64_t sum = of_files().spare_bytes;
-    for (const Log& log : logs) sum += bytes_of(log);
-    return sum;
-  };
-  const uint64_t before = bytes();
-  disk.set_spare_copies(before, of_files().spare_files);
-  const auto space = disk.space_without_spare_copies();
-  if (!space) return UINT64_MAX;
-  const uint64_t reserve = disk.reserve_of(*space), inodes_kept = commit::DiskReserve::inodes_of(*space);
-  const uint64_t inodes = space->inodes == 0 ? UINT64_MAX : half_above(space->inodes_available, 2 * inodes_kept);
-  const uint64_t budget = inodes == 0 ? 0 : half_above(space->available, 2 * reserve + refused_);
-  const bool urgent = space->available < before + refused_ + reserve + reserve / 2 ||
-                      (space->inodes > 0 && space->inodes_available < of_files().spare_files + inodes_kept * 3 / 2);
+  uint64_t bytes = spare_files_of(agent).spare_bytes;
+  for (const Log& log : logs) bytes += log.bytes();
+  disk.set_spare_copies(bytes, spare_files_of(agent).spare_files);
+  const auto budget = budget_of(disk, bytes, spare_files_of(agent).spare_files, refused_);
+  if (!budget) return UINT64_MAX;
 
-  const uint64_t files_max = agent ? std::min<uint64_t>(inodes, agent->spare_files_max()) : 0;
-  const auto exceeded = [&] { return budget == 0 || bytes() > budget; };
-  const bool frees_files = of_files().spare_files > 0 && (exceeded() || of_files().spare_files > files_max) &&
-                           (may_free(agent_targets_) || urgent);
-  while (frees_files && of_files().spare_files > files_max) agent->free_spare();
-  std::vector<const Log*> freeable;
-  for (const Log& log : logs)
-    if (exceeded() && (may_free(log.targets) || urgent)) freeable.push_back(&log);
-  // The largest holder goes first, so that a busy route does not displace the copies of a quiet one.
-  while (exceeded()) {
-    std::erase_if(freeable, [](const Log* log) { return !log->retention->has_spare(); });
-    const auto largest = std::ranges::max_element(freeable, {}, [&](const Log* log) { return bytes_of(*log); });
-    const bool has_files = frees_files && of_files().spare_files > 0;
-    if (has_files && (freeable.empty() || of_files().spare_bytes >= bytes_of(**largest)))
-      agent->free_spare();
-    else if (!freeable.empty())
-      (*largest)->retention->free_spare();
-    else
-      break;
+  const agent::SpareFiles files = spare_files_of(agent);
+  const uint64_t files_max = agent ? std::min<uint64_t>(budget->inodes, agent->spare_files_max()) : 0;
+  const bool frees_files = agent && files.spare_files > 0 &&
+                           (exceeds(bytes, budget->bytes) || files.spare_files > files_max) &&
+                           (may_free(agent_targets_) || budget->urgent);
+  while (frees_files && agent->spare_files().spare_files > files_max) agent->free_spare();
+  bytes -= files.spare_bytes - spare_files_of(agent).spare_bytes;
+  if (exceeds(bytes, budget->bytes)) {
+    std::erase_if(logs, [&](const Log& log) { return !may_free(log.targets) && !budget->urgent; });
+    bytes = free_largest(logs, frees_files ? agent : nullptr, bytes, budget->bytes);
   }
-  disk.set_spare_copies(bytes(), of_files().spare_files);
-  return budget;
+  disk.set_spare_copies(bytes, spare_files_of(agent).spare_files);
+  return budget->bytes;
+}
+
+/// Frees copies of these holders until `bytes` is within the budget, and returns the remaining bytes. The largest
+/// holder goes first, so that a busy route does not displace the copies of a quiet one.
+uint64_t SpareLimits::free_largest(const Logs& logs, agent::Agent* agent, uint64_t bytes, uint64_t budget) {
+  std::multimap<uint64_t, const Log*> by_size;
+  for (const Log& log : logs)
+    if (log.retention->has_spare()) by_size.emplace(log.bytes(), &log);
+  while (exceeds(bytes, budget)) {
+    const agent::SpareFiles files = spare_files_of(agent);
+    if (agent && files.spare_files > 0 && (by_size.empty() || files.spare_bytes >= by_size.rbegin()->first)) {
+      agent->free_spare();
+      bytes -= files.spare_bytes - agent->spare_files().spare_bytes;
+      continue;
+    }
+    if (by_size.empty()) break;
+    const auto [before, log] = *by_size.rbegin();
+    by_size.erase(std::prev(by_size.end()));
+    log->retention->free_spare();
+    const uint64_t after = log->bytes();
+    bytes -= before - after;
+    if (log->retention->has_spare()) by_size.emplace(after, log);
+  }
+  return bytes;
 }
 
 }  // namespace ph::node

@@ -40,12 +40,14 @@ class SpareLimits {
   struct Log {
     spool::LogRetention* retention;
     std::vector<std::string> targets;
+    uint64_t bytes() const { return retention->spare().spare_bytes; }
   };
   using Logs = std::vector<Log>;
   static void add_logs(const spool::ParkingSource& source, Logs& to);
   void apply();
   void apply_size_max(const RouteQueue& queue);
   uint64_t apply_disk(commit::DiskReserve& disk, Logs logs, agent::Agent* agent);
+  static uint64_t free_largest(const Logs& logs, agent::Agent* agent, uint64_t bytes, uint64_t budget);
   bool may_free(const std::vector<std::string>& targets) const;
 
   const Parts parts_;
