@@ -48,7 +48,9 @@ void append_hex(std::string& out, uint64_t number) {
 }
 
 uint32_t with_number(uint32_t hash, int64_t number) {
-  return crc32c(ByteView(reinterpret_cast<const char*>(&number), sizeof(number)), hash);  // little-endian hosts only
+  std::string bytes;
+  put_fixed(bytes, number);
+  return crc32c(bytes, hash);
 }
 
 uint32_t hash_of(const event::Block& block, const EventFacts& one) {
