@@ -260,18 +260,24 @@ void DeadLetterService::gather(const std::shared_ptr<Work>& work) {
   auto job = [work, &files = parts_.files, directory = parts_.directory]() -> Result<> {
     PH_ASSIGN(auto routes, routes_of(files, directory, work->choice.route));
     size_t bytes = 0;
+    std::set<std::string> picked;  // a crash can have left a letter in two files
+    const auto has_all = [&] {
+      return !work->choice.all && work->seen.size() + picked.size() == work->choice.ids.size();
+    };
     for (const std::string& r : routes) {
-      if (work->more) break;
+      if (work->more || has_all()) break;
       PH_TRY(dead_letter::for_each_letter(files, directory, r, [&](const dead_letter::Found& found) {
         if (found.newer_version || !chosen(work->choice, found.letter)) return true;
-        if (work->seen.contains(dead_letter::letter_id(found.letter))) return true;
+        const std::string id = dead_letter::letter_id(found.letter);
+        if (work->seen.contains(id) || picked.contains(id)) return true;
         work->more = work->letters.size() == kBatchLetters || bytes >= kBatchBytes;
         if (work->more) return false;
         port::DeadLetter letter = found.letter;
         letter.block = Slice(std::string(letter.block.view()));  // not the whole file's bytes
         bytes += letter.block.size();
         work->letters.push_back(std::move(letter));
-        return true;
+        picked.insert(id);
+        return !has_all();
       }));
     }
     return {};

@@ -195,19 +195,29 @@ Result<> DeadLetterFiles::write(const std::string& name, Route& route, ByteView 
 Result<> DeadLetterFiles::forget(const std::string& name, const std::set<std::string>& ids) {
   if (auto fault = event::category_fault(name); !fault.empty()) return fail(errors::bad_route, std::string(fault));
   PH_ASSIGN(auto old, old_files(files_, directory_, name));
-  for (const OldFile& file : old) PH_TRY(forget_in(file.name, ids));
+  std::set<std::string> found;
+  uint64_t read_beyond = 0;
+  for (const OldFile& file : old) {
+    const bool complete = found.size() == ids.size();
+    PH_ASSIGN(const uint64_t bytes, forget_in(file.name, ids, found));
+    // After a crash, a source repeats its last letters. If their file was rotated, the next ones have a second copy.
+    if (complete) read_beyond += bytes;
+    if (read_beyond > file_bytes_) return {};
+  }
   // The file is replaced, so the next letter must open it again.
   if (auto route = routes_.find(name); route != routes_.end()) {
     route->second.file.reset();
     route->second.size = 0;
   }
-  return forget_in(name + ".log", ids);
+  PH_TRY(forget_in(name + ".log", ids, found));
+  return {};
 }
 
-Result<> DeadLetterFiles::forget_in(const std::string& name, const std::set<std::string>& ids) {
-  const std::string path = directory_ + "/" + name, fresh = path + ".new";
-  auto file = files_.open(path, port::OpenMode::read);
-  if (!file && file.error().code == port::file_errors::not_found) return {};
+/// Adds the ids of the removed letters to `found`, and returns the former size of the file.
+Result<uint64_t> DeadLetterFiles::forget_in(const std::string& name, const std::set<std::string>& ids,
+                                            std::set<std::string>& found) {
+  auto file = files_.open(directory_ + "/" + name, port::OpenMode::read);
+  if (!file && file.error().code == port::file_errors::not_found) return 0;
   if (!file) return std::unexpected(file.error());
   PH_ASSIGN(auto stat, (*file)->stat());
   PH_ASSIGN(auto bytes, read_from(**file, 0, stat.size));
@@ -215,21 +225,27 @@ Result<> DeadLetterFiles::forget_in(const std::string& name, const std::set<std:
   size_t at = 0;
   scan_frames(bytes, [&](uint64_t offset, const Slice& body) {
     auto letter = port::decode_dead_letter(body);
-    if (!letter || !ids.contains(letter_id(*letter))) return true;
+    const auto id = letter ? ids.find(letter_id(*letter)) : ids.end();
+    if (id == ids.end()) return true;
+    found.insert(*id);
     kept.append(bytes.view().substr(at, offset - at));
     at = offset + kFrameHeader + body.size();
     return true;
   });
-  if (at == 0) return {};
-  kept.append(bytes.view().substr(at));
-  if (kept.empty()) {
+  if (at > 0) PH_TRY(replace(name, kept.append(bytes.view().substr(at))));
+  return stat.size;
+}
+
+Result<> DeadLetterFiles::replace(const std::string& name, ByteView frames) {
+  const std::string path = directory_ + "/" + name, fresh = path + ".new";
+  if (frames.empty()) {
     PH_TRY(files_.unlink(path));
     count_file(name);
     return files_.sync_directory(directory_);
   }
   PH_ASSIGN(auto to, files_.open(fresh, port::OpenMode::write_create));
   PH_TRY(to->truncate(0));
-  PH_TRY(to->write_at(0, kept));
+  PH_TRY(to->write_at(0, frames));
   PH_TRY(to->sync());
   PH_TRY(files_.rename(fresh, path));
   count_file(name);

@@ -45,7 +45,8 @@ class DeadLetterFiles final : public port::DeadLetters {
   /// Errors: file.*, dead_letter.bad_route if the route's name cannot be a file name.
   Result<> append(const std::vector<port::DeadLetter>& letters) override;
   /// Removes the letters with these ids (letter_id) durably: replaces each file that has one by rename. Keeps bytes
-  /// that belong to no whole frame. Ignores unknown ids. Errors: file.*
+  /// that belong to no whole frame. Ignores unknown ids. Reads the files from the oldest one on, and stops a little
+  /// after the last of the letters. Errors: file.*
   Result<> forget(const std::string& route, const std::set<std::string>& ids);
   /// Any thread. Returns true if the latest letters were refused because of missing space; their sources retry.
   bool waiting() const { return waiting_.load(std::memory_order_relaxed); }
@@ -65,7 +66,8 @@ class DeadLetterFiles final : public port::DeadLetters {
   };
   Result<Route*> open(const std::string& route);
   Result<> write(const std::string& name, Route& route, ByteView frames, uint64_t letters);
-  Result<> forget_in(const std::string& name, const std::set<std::string>& ids);
+  Result<uint64_t> forget_in(const std::string& name, const std::set<std::string>& ids, std::set<std::string>& found);
+  Result<> replace(const std::string& name, ByteView frames);
   Result<> rotate(const std::string& name, Route& route);
   uint64_t letters_in(const std::string& path);
   void count_file(const std::string& name);

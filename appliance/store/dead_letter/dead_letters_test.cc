@@ -103,6 +103,24 @@ TEST_F(DeadLetterTest, letters_are_forgotten_in_old_files_and_damaged_bytes_are_
   EXPECT_EQ(stray, 5u);
 }
 
+TEST_F(DeadLetterTest, forgetting_a_letter_reads_few_later_files_and_removes_the_copy_that_a_crash_has_left) {
+  open(100);
+  for (uint64_t n = 1; n <= 3; ++n) ASSERT_TRUE(letters->append({letter(n)}));
+  open(100);
+  ASSERT_TRUE(letters->append({letter(1)}));
+  for (uint64_t n = 4; n <= 200; ++n) ASSERT_TRUE(letters->append({letter(n)}));
+  ASSERT_EQ(std::ranges::count(firsts(), 1U), 2);
+  std::set<std::string> touched;
+  files.fault = [&](test::FileOp, const std::string& path) -> std::optional<Error> {
+    touched.insert(path);
+    return std::nullopt;
+  };
+  ASSERT_TRUE(letters->forget("r", {letter_id(letter(1))}));
+  files.fault = nullptr;
+  EXPECT_LT(touched.size(), 10U);
+  EXPECT_EQ(firsts().size(), 199U);
+}
+
 TEST_F(DeadLetterTest, an_id_is_of_route_target_stream_and_positions) {
   std::set<std::string> ids;
   for (uint64_t n = 1; n <= 3; ++n)
