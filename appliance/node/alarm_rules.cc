@@ -55,6 +55,20 @@ void add_refusals(std::vector<admin::Alarm>& to, const session::Counters& broker
   refused("delayed", broker.limit_delayed.get(), "too many delayed messages were waiting");
 }
 
+/// A default limit refuses newcomers where the user's own limit would delete messages. It does not end by itself.
+void add_default_limits(std::vector<admin::Alarm>& to, const session::Counters& broker,
+                        const settings::BrokerLimits& set) {
+  const uint64_t sessions =
+      broker.limit_sessions.get() + broker.limit_sessions_per_user.get() + broker.limit_sessions_per_address.get();
+  if (sessions > 0 && set.sessions_max == limits::kMqttSessionsMax)
+    add(to, "mqtt_connect_refused", "sessions", "refused, because a limit of sessions was reached", sessions);
+  const uint64_t retained = broker.dropped_retained_full.get() + broker.limit_retained_per_user.get();
+  if (retained > 0 && set.retained_max == limits::kRetainedMessagesMax)
+    add(to, "mqtt_publish_refused", "retained",
+        "refused by the full store of retained messages; raise broker.retained_max, or run posthouse retained remove",
+        retained);
+}
+
 /// Without a valid certificate no peer and no MQTT client with TLS can connect.
 void add_expiring(std::vector<admin::Alarm>& to, const MachineFacts::Expiring& one, WallTime now) {
   const std::string when = std::string(one.at <= now ? "expired" : "expires") + " at " + admin::rfc3339(one.at);
@@ -316,7 +330,9 @@ void AlarmRules::add_command_alarm(std::vector<admin::Alarm>& to) {
 void AlarmRules::add_broker_alarms(const MachineFacts& facts, std::vector<admin::Alarm>& to) const {
   const BrokerPlane* broker = assembly_.broker();
   if (!broker) return;
-  add_refusals(to, assembly_.broker()->broker().stats(), assembly_.events().tap()->counters());
+  const session::Counters counted_so_far = assembly_.broker()->broker().stats();
+  add_refusals(to, counted_so_far, assembly_.events().tap()->counters());
+  add_default_limits(to, counted_so_far, assembly_.settings()->broker);
   if (facts.rebalancer && facts.rebalancer->is_donor() && facts.rebalancer->order()->evacuation)
     add(to, "node_evacuating", "mqtt", "the node sends its clients to other nodes until posthouse rebalance stop");
   if (const auto imbalance = facts.rebalancer ? facts.rebalancer->imbalance() : std::nullopt)

@@ -45,6 +45,17 @@ def test_a_full_spool_acknowledges_exactly_the_stored_messages(net, qos):
     assert not refusal_alarms(edge)
 
 
+@pytest.mark.parametrize("qos", [1, 2])
+def test_without_a_chosen_limit_each_acknowledged_retained_message_is_kept(net, qos):
+    """The share of one user stands for the limits that follow from the default of retained_max."""
+    node = net.node("one", listener=True, broker={"retained_per_user_max": 3}).start()
+    client = Session(node.mqtt_port, "door")
+    client.send(*(wire.publish(4, f"s/{n}", "open", qos, n, True) for n in range(1, 6)))
+    assert acknowledged_until_closed(client, qos) == [1, 2, 3]
+    wait_until(lambda: refusal_alarms(node) == ["retained"], 20)
+    assert node.status()["mqtt"]["retained"] == 3 and not node.status()["drops"]  # once
+
+
 def test_a_client_beyond_the_receive_maximum_gets_the_acknowledgements_of_its_stored_messages(net):
     node = net.node("one", listener=True).start()
     away = Session(node.mqtt_port, "away")

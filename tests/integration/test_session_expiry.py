@@ -1,7 +1,8 @@
 """A session expires only while its broker runs, and offline sessions keep no client out."""
 import pytest
 
-from harness.client import Session
+from harness import wire
+from harness.client import Client, Session
 from harness.clocks import needs_faketime
 from harness.consuming import reload
 from harness.devices import connect
@@ -114,6 +115,23 @@ def test_the_longest_absent_session_makes_room_with_an_alarm(net):
         check_kept(node, name, 20)
     for client in newcomers:
         client.nothing()
+
+
+def test_without_a_chosen_limit_a_new_client_costs_no_message(net):
+    """The share of one user stands for the limits that follow from the default of sessions_max."""
+    node = net.node("broker", listener=True, broker={"sessions_per_user_max": 4}).start()
+    names = ("first", "second", "third")
+    for name in names:
+        subscriber(node, name).disconnect()
+    publish_all(node, 20)
+    node.kill(mid_flight=True)
+    resident = subscriber(node.start(), "resident")
+    assert Client(node.mqtt_port, 5).send(wire.connect(5, "new")).expect("connack").reason == 0x97  # quota exceeded
+    wait_until(lambda: alarm_codes(node) == ["mqtt_connect_refused"], 20, node.status)
+    for name in names:
+        check_kept(node, name, 20)
+    assert not drops(node)
+    resident.nothing()
 
 
 @pytest.mark.parametrize("keys, seconds", [({}, 2**32 - 1), ({"session_expiry": "7d"}, 7 * DAY)])

@@ -123,8 +123,9 @@ const Table<Broker>& broker_table() {
           integer<Broker, uint32_t>(
               "sessions_max", &Broker::sessions_max, 1, 100'000'000,
               "Maximum number of sessions, online and offline. At this limit and at the next two, a new session "
-              "replaces the one that has been offline longest, of the user with the most offline sessions. That "
-              "raises an alarm if it had messages. If none is offline, the new client is refused. Unless this value "
+              "replaces the one that has been offline longest, of the user with the most offline sessions. A session "
+              "with messages is replaced only if you have changed this value, and raises an alarm. If none can be "
+              "replaced, the new client is refused. Unless this value "
               "is raised, offline sessions are also limited to one for each 8 KiB of "
               "broker.overload_protection.memory_max."),
           integer<Broker, uint32_t>(
@@ -158,15 +159,16 @@ const Table<Broker>& broker_table() {
               "Maximum number of delayed messages, which clients publish to $delayed/<seconds>/<topic>."),
           duration<Broker, Duration>("sys_interval", &Broker::sys_interval, 0s, kDay,
                                      "Interval of the statistics below $SYS. 0s: off."),
-          integer<Broker, uint32_t>("retained_max", &Broker::retained_max, 0, 100'000'000,
-                                    "Maximum number of retained messages."),
+          integer<Broker, uint32_t>(
+              "retained_max", &Broker::retained_max, 0, 100'000'000,
+              "Maximum number of retained messages. A client of MQTT 3 whose message with QoS 1 or 2 has no room is "
+              "disconnected. If you change this value, its message is delivered instead, but not kept."),
           integer<Broker, uint32_t>(
               "retained_per_user_max", &Broker::retained_per_user_max, 0, 100'000'000,
               "Maximum number of retained messages that one user has published; all anonymous clients of a "
               "mountpoint count as one user. At this limit, topics that have a retained message can still be "
-              "updated and cleared. A retained message to another topic is refused with \"quota exceeded\"; from "
-              "clients of version 3 and with QoS 0 it is delivered, but not kept. 0: 80 % of retained_max, but at "
-              "least 1000."),
+              "updated and cleared. A retained message to another topic is treated as at retained_max. "
+              "0: 80 % of retained_max, but at least 1000."),
           choice<Broker, SharedStrategy, SharedStrategy>(
               "shared_strategy", &Broker::shared_strategy,
               {{"round_robin", SharedStrategy::round_robin},

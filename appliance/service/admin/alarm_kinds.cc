@@ -309,6 +309,11 @@ constexpr AlarmKind kAlarmKinds[] = {
      "The process uses more than three quarters of its memory limit. Clients and messages are refused.",
      "Add memory, raise broker.overload_protection.memory_max, or run `posthouse clients remove` or `posthouse "
      "retained remove`."},
+    {"mqtt_connect_refused", Severity::warning,
+     "The broker has refused new clients at a limit of sessions, because the other sessions are online or have "
+     "messages.",
+     "Look for clients with random ids and Clean Session 0 in `posthouse clients list`, and remove their sessions. Or "
+     "set broker.sessions_max or broker.session_expiry. Then run `posthouse alarms resolve mqtt_connect_refused`."},
     {"mqtt_messages_lost", Severity::error,
      "Messages of a session could not be read, or a route could not store a will or a delayed message.",
      "Check the disk, and the other alarms of that time. Then run `posthouse alarms resolve mqtt_messages_lost`."},

@@ -12,6 +12,7 @@ constexpr bool kDataLost = true, kNoDataLost = false;
 constexpr IncidentKind kUncountedIncidents[] = {
     {"disk_restored", CountedSince::start, "", kDataLost},
     {"member_given_up", CountedSince::ever, "", kNoDataLost},  // an operator has decided; the audit lists it anyway
+    {"mqtt_connect_refused", CountedSince::start, "connection", kNoDataLost},
     {"mqtt_publish_refused", CountedSince::start, "message", kNoDataLost},  // they were not acknowledged
     {"source_lines_missed", CountedSince::reload, "", kDataLost},
     {"store_damaged", CountedSince::start, "", kDataLost},

@@ -183,13 +183,15 @@ std::optional<ReasonCode> PublishHandler::check_limits(ClientConnection& connect
 std::optional<ReasonCode> PublishHandler::check_retained(ClientConnection& connection, session::MessageView& view,
                                                          bool delayed, RetainedPlace& place) {
   view.quota = &connection.quota;
-  const bool refusable = view.qos > 0 && connection.version() == mqtt::Version::v5;
+  const bool has_codes = connection.version() == mqtt::Version::v5;
+  // MQTT 3 can only be disconnected, which holds up all its later messages. The user's own limit spares it that.
+  const bool refusable = view.qos > 0 && (has_codes || context_.options.retained_max == limits::kRetainedMessagesMax);
   if (!refusable && !delayed) {
     view.retain = !retained_.exceeds_share(view);
     return std::nullopt;
   }
   auto reserved = retained_.reserve(view, refusable);
-  if (!reserved && refusable) return mqtt::kRetainedRefusal;
+  if (!reserved && refusable) return has_codes ? mqtt::kRetainedRefusal : ReasonCode::quota_exceeded;
   view.retain = reserved.has_value();
   if (reserved) place = std::move(*reserved);
   return std::nullopt;

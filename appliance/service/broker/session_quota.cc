@@ -34,7 +34,8 @@ SessionQuota::Answer SessionQuota::request(const std::string& owner, const std::
   const bool address_full = from != addresses_.end() && from->second.sessions >= limits_.per_address;
   if (address_full && from->second.offline.size() == 0) return refusal(&Counters::limit_sessions_per_address);
 
-  // Before `finalize`, a displaced session stays if it has got messages meanwhile. Those must not pile up.
+  // With the default limit, and before `finalize`, a displaced session stays if it has got messages meanwhile. Those
+  // must not pile up.
   if ((sessions_ - offline_.size()) / 2 >= limits_.total) return refusal(&Counters::limit_sessions);
 
   std::vector<Entry*> leaving;

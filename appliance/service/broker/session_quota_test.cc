@@ -80,6 +80,7 @@ TEST_P(Quota, a_client_that_makes_many_sessions_keeps_no_other_user_out) {
 }
 
 TEST_P(Quota, the_session_that_is_offline_longest_makes_room_even_with_messages) {
+  options.sessions_max = 10;
   options.sessions = {10, 3, SIZE_MAX};
   open();
   rig->journal().elapsed = &clock;
@@ -99,6 +100,7 @@ TEST_P(Quota, the_session_that_is_offline_longest_makes_room_even_with_messages)
 }
 
 TEST_P(Quota, sessions_with_messages_stay_until_an_upgrade_is_finalized_and_do_not_pile_up) {
+  options.sessions_max = 3;
   options.sessions = {3, SIZE_MAX, SIZE_MAX};
   open();
   rig->broker().indexes().data_level = DataLevel::raised;
@@ -155,6 +157,7 @@ TEST_P(Quota, an_address_has_a_limit_of_its_own) {
 }
 
 TEST_P(Quota, retained_messages_of_a_user_are_limited_and_stay_updatable) {
+  options.retained_max = 10;
   options.retained_messages_per_user_max = 3;
   options.retained_bytes_per_user_max = 100;
   open();

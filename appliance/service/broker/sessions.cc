@@ -257,8 +257,10 @@ void Sessions::end_pause(Instant now) {
   }
 }
 
-/// Returns whether a new session may cost the messages of an offline one. An upgrade deletes no stored data.
+/// Returns whether a new session may cost the messages of an offline one: only at a limit that the user has set. An
+/// upgrade deletes no stored data.
 bool Sessions::evicts_messages() const {
+  if (context_.options.sessions_max == limits::kMqttSessionsMax) return false;
   return !context_.durable || indexes_.has(ReleaseFeature::session_eviction);
 }
 
@@ -297,7 +299,7 @@ void Sessions::tick(Instant now) {
   keep_uptime(now);
   if (!evicts_messages()) {
     withholds_offers_ = true;
-  } else if (std::exchange(withholds_offers_, false)) {  // the data level has risen
+  } else if (std::exchange(withholds_offers_, false)) {  // the data level has risen, or the limit was set
     for (const auto& [due, client] : due_) offer_for_eviction(context_, *client, true);
   }
   while (!due_.empty() && due_.begin()->first.first <= now) {
