@@ -231,17 +231,24 @@ def test_the_hash_of_a_message_covers_its_topic_and_its_time(net, tmp_path):
     assert hash_in(one["id"]) == [f"{crc32c(b'opent/1' + accepted_ms.to_bytes(8, 'little')):08x}"]
 
 
-def test_a_second_copy_is_recognized_after_its_route_was_renamed(net):
-    dc = net.receiver("dc").start()
+@pytest.mark.parametrize("queued", [False, True])
+def test_a_second_copy_is_recognized_after_its_route_was_renamed(net, queued):
+    routing = {"routes": [{"name": "all", "to": ["files"]}]}
+    if queued:  # the queue of the first name stays, with its spare copies
+        routing = {"upstreams": {"archive": [net.relay("archive", [net.receiver("down")]).start().link]},
+                   "routes": [{"name": "all", "to": ["files", "archive"]}]}
+    dc = net.node("dc", receiver={}, **routing).start()
     relay = net.relay("relay", [dc])
     edge = net.node("edge", agent=ONE_FILE, upstreams={"direct": [dc.link], "detour": [relay.link]},
                     routes=[{"name": "all", "to": ["direct", "detour"]}]).start()
     sent = write(edge, "old", 100)
     wait_total(edge, "delivered", 100)
     for name in ("second", "third"):
+        dc.wait_idle()
         reload(dc, changed(dc.tables, {"route": {"name": name}}))
     sent += write(edge, "new", 50)
     wait_total(edge, "delivered", 150)
     wait_total(relay.start(), "delivered", 150)
+    dc.wait_idle()
     wait_until(lambda: len(readers.lines_so_far(dc.events_dir, "a")) >= len(sent), 30, dc.status)
     assert [one.decode() for one in readers.lines(dc.events_dir, "a")] == sent

@@ -322,8 +322,9 @@ EventPlacer::Copies EventPlacer::find_copies(const IntakeRoute& route, const std
     if (is_whole(unseen, block)) continue;
     out.contested = seen.contests(its_scope, block, placed.marks);
     if (unseen.empty()) return {{}, out.contested, &former.name, former.log};
-    // A far acknowledgement can wait for only one log. A duplicate is better than one that comes too early.
-    if (!placed.wants_far || !former.log) out.unseen = common_ranges(out.unseen, unseen);
+    // A far acknowledgement can wait for only one log. With ack = "far", a duplicate is better than one that comes too
+    // early. A spare copy can go, because the path that has brought the first copy still keeps its own.
+    if (!placed.wants_far || placed.spare || !former.log) out.unseen = common_ranges(out.unseen, unseen);
   }
   return out;
 }
