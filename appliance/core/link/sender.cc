@@ -45,7 +45,8 @@ SenderQueue& open(SenderState& state, SenderRangeOwners& range_owners, SourceInd
   s.far = stream.far;
   s.use.resize(state.peers.size());
   for (const std::string& address : stream.receivers) {
-    ++s.unasked;  // a receiver that is no longer configured is never asked: its positions stay uncertain
+    ++s.unasked.receivers;  // a receiver that is no longer configured is never asked: its positions stay uncertain
+    const uint64_t assigned = stream.assigned_at.contains(address) ? stream.assigned_at.at(address) : UINT64_MAX;
     size_t place = SIZE_MAX;
     for (size_t r = 0; r < state.peers.size(); ++r) {
       if (state.peers[r].options.address != address || s.use[r].unasked) continue;
@@ -54,8 +55,9 @@ SenderQueue& open(SenderState& state, SenderRangeOwners& range_owners, SourceInd
       s.use[r].state = ReceiverProgress::State::durable;
       s.use[r].unasked = true;
       s.use[r].settled_earlier = stream.settled;
-      if (stream.assigned_at.contains(address)) s.use[r].assigned = stream.assigned_at.at(address);
+      s.use[r].assigned = assigned;
     }
+    if (place == SIZE_MAX) s.unasked.removed_below = std::max(s.unasked.removed_below, assigned);
   }
   if (state.options.strict) range_owners.load_range_owners(s, stream);
   return s;

@@ -38,7 +38,7 @@ Instant SenderDispatch::dispatch_due() const {
 
 /// Returns true if a receiver that an earlier run used for the stream has not answered RESUME yet.
 bool SenderDispatch::waits_for_resume(const SenderQueue& s) const {
-  if (s.unasked == 0) return false;
+  if (s.unasked.receivers == 0) return false;
   if (!resume_over_) return true;
   for (size_t r = 0; r < state_.peers.size(); ++r)
     if (s.use[r].unasked && state_.peers[r].state == ReceiverState::resuming) return true;
@@ -245,8 +245,10 @@ void SenderDispatch::find_owners(SenderQueue& s) {
 /// Returns the number of receivers that may have the batch already; each one is a possible additional copy.
 uint32_t SenderDispatch::copies(const OutboundBatch& b) const {
   const SenderQueue& s = *b.stream;
-  const bool unknown =
-      s.unasked > 0 && b.first < s.assigned && !(state_.options.strict && state_.options.strict_before);
+  const auto may_have_it = [&](const ReceiverProgress& use) { return use.unasked && b.first < use.assigned; };
+  const bool unknown = s.unasked.receivers > 0 && b.first < s.assigned &&
+                       (b.first < s.unasked.removed_below || std::ranges::any_of(s.use, may_have_it)) &&
+                       !(state_.options.strict && state_.options.strict_before);
   return static_cast<uint32_t>(b.maybe.size()) + (unknown ? 1 : 0) + (s.given_up.intersects(b.first, b.last) ? 1 : 0);
 }
 

@@ -12,7 +12,7 @@ namespace {
 /// Returns the position below which no receiver owes a far acknowledgement (docs/far_owed.md). Version 0.1.0 did not
 /// record which events it sent without ack = "far", and a later ack = "far" would wait for them for ever.
 uint64_t far_owed_from(const SenderQueue& s) {
-  if (s.unasked > 0) return 0;
+  if (s.unasked.receivers > 0) return 0;
   uint64_t owed_from = UINT64_MAX, highest = 0;
   for (const ReceiverProgress& use : s.use) {
     if (use.settled_earlier == 0) continue;
@@ -153,7 +153,7 @@ bool SenderConnections::resume_stream(ReceiverIndex r, SenderQueue& s, const Res
   if (use.unasked) {  // the first HELLO of this run closed all connections of the previous run
     for (size_t other = 0; other < state_.peers.size(); ++other)
       if (state_.peers[other].place == state_.peers[r].place) s.use[other].unasked = false;
-    --s.unasked;
+    --s.unasked.receivers;
   }
   for (const Reject& reject : reported.rejects) window_.note_reject(s, reject);
   window_.cover(s, 0, reported.settled);

@@ -79,6 +79,12 @@ struct OutboundBatch {
   size_t charge() const { return size + kBatchCost; }
 };
 
+/// The receivers of a stream's earlier runs that have not answered RESUME.
+struct UnaskedReceivers {
+  size_t receivers = 0;        // including those that are no longer configured
+  uint64_t removed_below = 0;  // these can have only lower positions
+};
+
 /// State of a stream at one receiver.
 struct ReceiverProgress {
   enum class State : uint8_t { unused, requested, durable } state = State::unused;
@@ -154,7 +160,7 @@ struct SenderQueue {  // Large class: the record of a stream
   uint64_t next_ordinal = 0;
   uint64_t duplicates = 0;            // for the next Advanced
   std::vector<ReceiverProgress> use;  // by receiver
-  size_t unasked = 0;  // receivers of an earlier run that have not answered RESUME, including removed ones
+  UnaskedReceivers unasked;
   ReceiverIndex intended = kNoReceiver;  // its turn was used to request WillUse
   bool counting = false;                 // ReroutedUnasked is not on disk yet
   size_t holders = 0;                    // receivers that hold it (HOLD)
