@@ -1,10 +1,14 @@
 #include "node/spare_handover.h"
 
 #include <algorithm>
+#include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
 #include "base/log.h"
+#include "core/agent/records.h"
+#include "node/audit_wiring.h"
 #include "service/admin/dead_letter_service.h"
 #include "service/link/pending_far_acks.h"
 #include "store/spool/handover.h"
@@ -52,8 +56,43 @@ Result<> move_copies(port::KeyedStore& store, const std::string& log, const std:
   return spool::hand_over(store, log, from, to, route);
 }
 
+/// The logs and their targets, before any copies have moved.
+struct EarlierQueues {
+  std::set<std::string> logs;
+  std::set<std::string> targets;
+};
+
+struct Heir {
+  std::string route;
+  std::string target;
+};
+
+bool had_source_files(port::KeyedStore& store, const std::string& route, const std::string& target) {
+  const auto counters = store.get(agent::counter_key(route, target));
+  return !counters || counters->has_value();
+}
+
+/// Returns the reader for the copies of a route that is gone. An upstream that was in use beside theirs never gets
+/// them: it may lead to a site that must not have these events.
+std::optional<Heir> heir_of(const settings::Settings& settings, port::KeyedStore& store, const EarlierQueues& earlier,
+                            const std::string& target, const std::set<std::string>& taken) {
+  for (const settings::Route& r : settings.routes)
+    if (has_target(r, target) && !earlier.logs.contains(r.name)) return Heir{r.name, target};
+  for (const settings::Route& r : settings.routes)
+    if (has_target(r, target)) return Heir{r.name, target};
+  const auto is_new_link = [&](const std::string& name) {
+    const auto used = [&](const settings::Route& r) { return had_source_files(store, r.name, name); };
+    return is_link(settings, name) && !earlier.targets.contains(name) && !taken.contains(name) &&
+           std::ranges::none_of(settings.routes, used);
+  };
+  for (const settings::Route& r : settings.routes)
+    for (const settings::Target& t : r.to)
+      if (!earlier.logs.contains(r.name) && is_new_link(t.name())) return Heir{r.name, t.name()};
+  return std::nullopt;
+}
+
 Result<> hand_over_log(const settings::Settings& settings, port::Files& files, port::KeyedStore& store,
-                       const std::string& log) {
+                       const EarlierQueues& earlier, const std::string& log) {
   const std::string directory = settings.node.data_dir + "/spool/" + log;
   const auto own = std::ranges::find(settings.routes, log, &settings::Route::name);
   PH_ASSIGN(const auto readers, spool::readers_of(store, log));
@@ -79,13 +118,16 @@ Result<> hand_over_log(const settings::Settings& settings, port::Files& files, p
     return {};
   }
   std::vector<std::string> unwanted;
+  std::set<std::string> taken;
   for (const std::string& target : lost) {
-    const auto next = std::ranges::find_if(settings.routes, [&](const auto& r) { return has_target(r, target); });
-    if (next == settings.routes.end()) {
+    const auto heir = heir_of(settings, store, earlier, target, taken);
+    if (!heir) {
+      log_info("spare_copies_given_up", {{"spool", log}, {"target", target}});
       unwanted.push_back(target);
       continue;
     }
-    PH_TRY(move_copies(store, log, target, target, next->name));
+    PH_TRY(move_copies(store, log, target, heir->target, heir->route));
+    taken.insert(heir->target);
     has_reader = true;
   }
   if (!has_reader) {
@@ -105,10 +147,16 @@ Result<> hand_over_spare_copies(const settings::Settings& settings, port::Files&
   const auto entries = files.list(settings.node.data_dir + "/spool");
   if (!entries && entries.error().code == port::file_errors::not_found) return {};
   if (!entries) return std::unexpected(entries.error());
-  for (const port::DirectoryEntry& e : *entries)
-    if (spool::main_log_of(e.name) == e.name)
-      if (const auto handed = hand_over_log(settings, files, store, e.name); !handed)  // it becomes an orphan
-        log_warn("spare_copies_not_moved", {{"spool", e.name}, {"error", handed.error().to_string()}});
+  EarlierQueues earlier;
+  for (const port::DirectoryEntry& e : *entries) {
+    if (spool::main_log_of(e.name) != e.name) continue;
+    earlier.logs.insert(e.name);
+    if (const auto readers = spool::readers_of(store, e.name))
+      for (const spool::LogReader& reader : *readers) earlier.targets.insert(reader.target);
+  }
+  for (const std::string& log : earlier.logs)
+    if (const auto handed = hand_over_log(settings, files, store, earlier, log); !handed)  // it becomes an orphan
+      log_warn("spare_copies_not_moved", {{"spool", log}, {"error", handed.error().to_string()}});
   return {};
 }
 

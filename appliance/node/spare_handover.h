@@ -3,7 +3,8 @@
 //
 //   the route of the log         the copies go to
 //   has a new target             that target
-//   is gone                      the same upstream in another route
+//   is gone                      the same upstream in another route, if possible in a new one
+//   is gone with its upstream    a new link of a new route
 //   otherwise                    nobody: they are given up
 //
 // A queue with undelivered or awaited events needs a decision (queue_decisions.h), and is left alone.

@@ -1,4 +1,5 @@
 """With default settings, an origin keeps spare copies of the events that wait on a relay, and gives them up first."""
+import os
 import shutil
 
 import pytest
@@ -90,21 +91,22 @@ def test_a_rotated_source_file_stays_until_the_datacenter_has_it_and_a_tailed_lo
     wait_until(lambda: edge.status()["agent"]["deleted"] == 1 and spare_files(edge) == 0, 20, edge.status)
 
 
-@pytest.mark.parametrize("change", ["address", "upstream", "route"])
+@pytest.mark.parametrize("change", ["address", "upstream", "route", "both"])
 def test_the_copies_follow_a_change_of_the_configuration(net, change):
     dc = net.receiver("dc")
     relay, other = net.relay("relay", [dc]).start(), net.relay("other", [dc]).start()
     edge = make_edge(net, [relay]).start()
     send_all(edge)
     lose_disk(relay)
-    name = "new" if change == "upstream" else "next"
+    name = "new" if change in ("upstream", "both") else "next"
     routes = [{**row, "to": [name]} for row in edge.tables["route"]]
-    if change == "route":
+    if change in ("route", "both"):
         routes[1]["name"] = "renamed"
     reload(edge, {**edge.tables, "upstream": [{"name": name, "addresses": [other.link]}], "route": routes})
     dc.start()
     expect_all(dc)
     assert not alarm_codes(edge) & {"spool_orphaned", "source_orphaned"}
+    assert edge.route("messages")["maybe_duplicate"] == COUNT, "the copies of a renamed route count for its new name"
 
 
 def two_relays(net, **keys):
@@ -204,4 +206,37 @@ def test_copies_go_when_another_program_fills_the_disk(net, small_disk):  # noqa
     (edge.data / "ballast").write_bytes(bytes(free_bytes(edge.data) - 11 * MIB))  # the reserve is 12 MiB
     wait_until(lambda: spare_records(edge) == 0, 20, edge.status)
     post(edge, 4 * 1024, 1)
+    # Sessions need twice the reserve, which the disk lacks even without the copies.
+    assert {(one["code"], one["about"]) for one in edge.status()["alarms"]} <= {("disk_full", "mqtt")}  # once
+
+
+@needs_root
+def test_copies_go_before_the_inodes_are_used_up(net, small_disk):  # noqa: F811
+    dc = net.receiver("dc")
+    relay = net.relay("relay", [dc]).start()
+    small_disk(net.folder / "edge", "256m", inodes=400)
+    edge = make_edge(net, [relay], agent=QUICK_AGENT).start()
+    files, batch = 600, 50
+    for number in range(files):
+        writers.append_lines(edge.source_dir / f"written/{number:04}.log", "written", number, 1)
+        if number % batch == batch - 1:
+            wait_until(lambda done=number + 1: edge.total("delivered") == done, 30, edge.status)
+            wait_until(lambda: os.statvfs(edge.data).f_favail > 3 * batch, 30, edge.status)
+    wait_until(lambda: spare_files(edge) >= batch, 20, edge.status)
+    post(edge, 0, COUNT)
     assert not alarm_codes(edge)
+    dc.start()
+    expect_all(dc, {"written": files, "posted": COUNT})
+
+
+def test_a_removed_address_makes_no_later_backlog_a_possible_duplicate(net):
+    old, new = net.receiver("old").start(), net.receiver("new")
+    edge = make_edge(net, [old]).start()
+    post(edge, 0, COUNT)
+    edge.wait_idle()
+    reload(edge, {**edge.tables, "upstream": [{"name": "next", "addresses": [new.link]}]})
+    post(edge, COUNT, COUNT)
+    edge.restart()
+    new.start()
+    wait_until(lambda: edge.total("delivered") == 2 * COUNT, 30, edge.status)
+    assert edge.total("maybe_duplicate") == 0  # once
