@@ -53,6 +53,7 @@ std::vector<route::Rule> route_rules(const std::vector<settings::Route>& routes)
 Result<agent::AgentOptions> agent_options(const settings::Settings& settings, const Machine& machine) {
   agent::AgentOptions options{*settings.agent};
   PH_TRY(compile_categories(options));
+  options.files_max = std::min(options.files_max, machine.source_files_max);
   options.descriptors_max = std::min(options.descriptors_max, machine.descriptor_share);
   // Three eighths of the descriptors of the process.
   options.tail.descriptors_max = 3 * std::min(machine.descriptor_share, options.files_max);

@@ -37,7 +37,8 @@ struct Machine {
   std::function<bool()> clock_trusted = [] { return true; };
   /// Changes when the disk of the data directory may have lost its unsynced writes; empty: unknown.
   std::string disk_run{};
-  relay::HostClock host_clock{};  // null, unless this is a virtual machine with a hardware clock
+  relay::HostClock host_clock{};       // null, unless this is a virtual machine with a hardware clock
+  size_t source_files_max = SIZE_MAX;  // lowers the number of files that the agent tracks
 };
 
 /// The ports of the broker.

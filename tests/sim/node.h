@@ -66,6 +66,7 @@ struct NodeOptions {
   relay::HostClock host_clock{};
   /// Runs at each start, before the broker starts.
   std::function<void(node::Assembly&, Loop&)> on_open;
+  size_t source_files_max = SIZE_MAX;
 };
 
 class Node {

@@ -76,7 +76,8 @@ class AgentImpl : public Agent {
   SpareFiles spare_files() const override { return retirement_.spare_files(); }
   size_t spare_files_max() const override {
     const size_t others = table_.size() - retirement_.spare_files().spare_files;
-    return (parts_.options.files_max - std::min(parts_.options.files_max, others)) / 2;
+    const size_t of_one_user = parts_.options.files_max / 4 * 3;  // see GenerationTable::admits()
+    return (of_one_user - std::min(of_one_user, others)) / 2;
   }
   void free_spare() override { retirement_.free_spare(); }
   TailStats tail_stats() const override {

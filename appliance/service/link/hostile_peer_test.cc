@@ -116,6 +116,41 @@ TEST_F(HostilePeerTest, a_stream_with_too_many_far_ranges_is_held_until_its_even
   EXPECT_EQ(intake->counters().events, 5u);
 }
 
+TEST_F(HostilePeerTest, spare_copies_are_given_up_before_their_far_ranges_hold_any_stream) {
+  far_ranges_max = 8;
+  connect_client(true);
+  // The first event of each pair ends here, the second one waits in the log.
+  const auto send_pair = [&](StreamId stream, uint64_t number, bool spare) {
+    const uint64_t first = 3 * number;
+    event::Block passed_over;
+    passed_over.gap = true;
+    passed_over.topic = event::kPassedOver;
+    passed_over.id = {kPeer, stream, first, first + 1};
+    std::string packed(test::packed_block(passed_over, 1).view());
+    packed += test::packed_block(test::lines_block("clicks", {kPeer, stream, first + 1, first + 3}, "x\n"), 2).view();
+    client.send(link::Events{.stream = stream,
+                             .first = first,
+                             .last = first + 3,
+                             .events = 2,
+                             .wants_far = true,
+                             .packed = Slice(std::move(packed)),
+                             .spare = spare});
+    settle();
+  };
+  const auto far_end = [&] {
+    const link::Ack* const ack = client.last<link::Ack>();
+    return ack && !ack->far.empty() ? ack->far.back().last : 0;
+  };
+  send_pair(StreamId{1}, 0, true);
+  EXPECT_EQ(far_end(), 1u) << "the sender keeps its copy of the line";
+  for (uint64_t n = 1; n < 40; ++n) send_pair(StreamId{1}, n, true);
+  EXPECT_EQ(far_end(), 120u) << "the sender may delete it";
+  for (uint64_t n = 0; n < 3; ++n) send_pair(StreamId{2}, n, false);
+  EXPECT_EQ(far_end(), 7u) << "ack = far still waits for the end of the path";
+  EXPECT_EQ(intake->counters().events, 43u);
+  EXPECT_FALSE(client.last<link::Hold>());
+}
+
 TEST_F(HostilePeerTest, a_damaged_record_of_a_stream_does_not_prevent_the_start) {
   connect_client();
   const event::Block block = test::lines_block("clicks", {kPeer, StreamId{1}, 0, 2}, "x\n");
