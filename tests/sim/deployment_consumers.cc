@@ -15,10 +15,10 @@ namespace {
 class ChunkReader final : public EventConsumer {
  public:
   ChunkReader(Stage& stage, size_t group) : stage_(stage), group_(group) {}
-  std::string read() override {
-    std::string out;
+  std::vector<std::string> read_each() override {
+    std::vector<std::string> out;
     for (const size_t host : stage_.plan.hosts_of(group_))
-      out += bytes_below(stage_.hosts[host].node->files(), "/events/");
+      out.push_back(bytes_below(stage_.hosts[host].node->files(), "/events/"));
     return out;
   }
 
@@ -41,10 +41,12 @@ class Subscribers final : public EventConsumer {
       PH_ASSERT(subscribed, "a new node accepts a subscription");
     }
   }
-  std::string read() override {
-    std::string out;
-    for (const MqttClient& client : clients_)
-      for (const Receipt& receipt : client.history().received) out += receipt.token;
+  std::vector<std::string> read_each() override {
+    std::vector<std::string> out;
+    for (const MqttClient& client : clients_) {
+      std::string& tokens = out.emplace_back();
+      for (const Receipt& receipt : client.history().received) tokens += receipt.token;
+    }
     return out;
   }
 
@@ -66,7 +68,7 @@ class HttpConsumer final : public EventConsumer {
     };
   }
   ~HttpConsumer() override { loop_.process()->alive = false; }
-  std::string read() override { return stored_; }
+  std::vector<std::string> read_each() override { return {stored_}; }
 
  private:
   Loop loop_;
@@ -84,9 +86,9 @@ class BrokerConsumer final : public EventConsumer {
       sessions_.emplace_back(network_, loop_, port::Endpoint{host, static_cast<uint16_t>(kServerPort + client)});
   }
   ~BrokerConsumer() override { loop_.process()->alive = false; }
-  std::string read() override {
-    std::string out;
-    for (const test::ForeignBroker& session : sessions_) out += join_texts(session.delivered);
+  std::vector<std::string> read_each() override {
+    std::vector<std::string> out;
+    for (const test::ForeignBroker& session : sessions_) out.push_back(join_texts(session.delivered));
     return out;
   }
 
@@ -106,13 +108,17 @@ class LsdConsumer final : public EventConsumer {
                                  host, kServerPort)}) {
     node_.start();
   }
-  std::string read() override { return bytes_below(node_.files(), "/events/"); }
+  std::vector<std::string> read_each() override { return {bytes_below(node_.files(), "/events/")}; }
 
  private:
   Node node_;
 };
 
 }  // namespace
+
+std::string EventConsumer::read() {
+  return join_texts(read_each(), "");
+}
 
 std::unique_ptr<EventConsumer> make_consumer(Stage& stage, const Destination& destination) {
   const std::string server = server_of(stage.plan.groups[destination.group], destination.kind);

@@ -3,6 +3,7 @@
 
 #include <memory>
 #include <string>
+#include <vector>
 
 #include "sim/deployment_stage.h"
 
@@ -12,7 +13,9 @@ class EventConsumer {
  public:
   virtual ~EventConsumer() = default;
   /// Returns all that it has now. Files that an accident has destroyed do not count.
-  virtual std::string read() = 0;
+  std::string read();
+  /// Returns the same for each of its machines or sessions, in the order of arrival.
+  virtual std::vector<std::string> read_each() = 0;
 };
 
 /// Returns when the consumer is ready, which can take simulated time.

@@ -48,6 +48,8 @@ void excuse_by_policy(DeliveryLedger& ledger, const Deployment& plan, size_t eve
 }
 
 void excuse_by_accident(DeliveryLedger& ledger, const Deployment& plan, const DiskLoss& loss) {
+  for (const auto& [n, copies] : loss.before)
+    if (!loss.after.contains(n) || ledger.events()[n].host == plan.victim) ledger.lose_with_disk(n);
   for (size_t n = 0; n < ledger.events().size(); ++n)
     for (size_t d = 0; d < plan.destinations.size(); ++d)
       if (const auto why = disk_excuse(plan, loss, n, ledger.events()[n], plan.destinations[d])) {

@@ -13,11 +13,17 @@ constexpr size_t kEventDigits = 5;
 
 EventCopies find_events(ByteView bytes, std::string_view mark) {
   EventCopies out;
+  for (const size_t number : events_in_order(bytes, mark)) ++out[number];
+  return out;
+}
+
+std::vector<size_t> events_in_order(ByteView bytes, std::string_view mark) {
+  std::vector<size_t> out;
   for (size_t at = bytes.find(mark); at != ByteView::npos; at = bytes.find(mark, at + 1)) {
     const ByteView digits = bytes.substr(at + mark.size(), kEventDigits);
     size_t number = 0;
     const char* end = std::from_chars(digits.data(), digits.data() + digits.size(), number).ptr;
-    if (static_cast<size_t>(end - digits.data()) == kEventDigits) ++out[number];
+    if (static_cast<size_t>(end - digits.data()) == kEventDigits) out.push_back(number);
   }
   return out;
 }

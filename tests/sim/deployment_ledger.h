@@ -28,6 +28,8 @@ inline constexpr std::string_view kMessageMark = "message#";
 /// The number of copies of each event, by its number.
 using EventCopies = std::map<size_t, uint64_t>;
 EventCopies find_events(ByteView bytes, std::string_view mark = kEventMark);
+/// Returns the number of each copy.
+std::vector<size_t> events_in_order(ByteView bytes, std::string_view mark = kEventMark);
 
 struct LedgerEvent {
   size_t host = 0;
@@ -39,6 +41,8 @@ struct LedgerEvent {
   std::map<size_t, std::set<Excuse>> excuses;  // by destination
   std::set<size_t> lost_at_relay{};            // destinations for which its origin has to send it again
   bool log_gone = false;
+  std::string log{};          // of a line in a file: the name of its log on that host
+  bool on_lost_disk = false;  // at the accident
 };
 
 struct Flow {
@@ -79,6 +83,8 @@ class DeliveryLedger {
   void move_to_present_life(size_t event) { events_[event].life = life_[events_[event].host]; }
   void excuse(size_t event, size_t destination, Excuse why) { events_[event].excuses[destination].insert(why); }
   void lose_at_relay(size_t event, size_t destination) { events_[event].lost_at_relay.insert(destination); }
+  void set_log(size_t event, std::string log) { events_[event].log = std::move(log); }
+  void lose_with_disk(size_t event) { events_[event].on_lost_disk = true; }
   void lose_log(size_t event) { events_[event].log_gone = true; }
   /// Adds the further events of a run that had the same ones so far.
   void continue_with(const DeliveryLedger& later) { events_ = later.events_; }

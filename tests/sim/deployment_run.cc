@@ -51,6 +51,7 @@ const std::vector<std::string>& DeploymentRun::run() {
     if (const LedgerEvent& event = stage_.ledger.events()[n]; !event.acknowledged)
       complain("refused without a fault: " + stage_.plan.hosts[event.host].name + " " + name_of(event.input));
   for (std::string& line : stage_.ledger.surplus()) complain(std::move(line));
+  check_order();
   check_ids();
   return complaints_;
 }
@@ -63,6 +64,12 @@ void DeploymentRun::retire_machine() {
 void DeploymentRun::send_more() {
   produce();
   await_delivery();
+}
+
+void DeploymentRun::check_order() {
+  for (size_t d = 0; d < consumers_.size(); ++d)
+    for (const std::string& arrived : consumers_[d]->read_each())
+      if (auto complaint = order_.check(arrived, d)) complain(std::move(*complaint));
 }
 
 void DeploymentRun::check_ids() {

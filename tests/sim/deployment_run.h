@@ -14,6 +14,7 @@
 
 #include "sim/deployment_consumers.h"
 #include "sim/deployment_operator.h"
+#include "sim/deployment_order.h"
 #include "sim/deployment_producers.h"
 #include "sim/deployment_sites.h"
 #include "sim/deployment_stage.h"
@@ -35,6 +36,7 @@ class DeploymentRun {
   void complain(std::string what);
 
   Stage& stage() { return stage_; }
+  const OrderCheck& order() const { return order_; }
   /// Returns null in a deployment without sites.
   const Sites* sites() const { return sites_.get(); }
   /// Returns the deployment, the actions of the operator, and the state of the nodes.
@@ -58,6 +60,7 @@ class DeploymentRun {
   void await_delivery();
   void give_up_removed_machine();
   void check_ids();
+  void check_order();
   void check_sites();
 
   const uint64_t seed_;
@@ -65,6 +68,7 @@ class DeploymentRun {
   int fault_seconds_ = 0;
   Stage stage_;
   const std::unique_ptr<Sites> sites_ = stage_.plan.has_sites() ? std::make_unique<Sites>(stage_) : nullptr;
+  OrderCheck order_{stage_};
   Operator operator_{stage_, sites_.get()};
   std::vector<std::unique_ptr<EventConsumer>> consumers_;  // by destination
   std::vector<Source> sources_;

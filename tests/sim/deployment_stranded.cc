@@ -12,7 +12,7 @@ constexpr Duration kWatchInterval = 200ms;
 
 }  // namespace
 
-StrandedMessages::StrandedMessages(Stage& stage) : stage_(stage) {
+StrandedMessages::StrandedMessages(Stage& stage, std::string_view mark) : stage_(stage), mark_(mark) {
   const Deployment& plan = stage.plan;
   for (size_t host = 0; host < plan.hosts.size(); ++host) {
     Receiver receiver{.host = host};
@@ -39,7 +39,7 @@ void StrandedMessages::watch() {
       receiver.unanswered.clear();
       continue;
     }
-    add(find_events(stored_bytes(node), kMessageMark));
+    add(find_events(stored_bytes(node), mark_));
     for (const size_t sender : receiver.senders) add_in_flight(receiver, sender);
   }
   stage_.world.after(kWatchInterval, nullptr, [this] { watch(); });
@@ -70,7 +70,9 @@ void StrandedMessages::add_in_flight(Receiver& receiver, size_t sender) {
       uncertain += peer.uncertain_batches;
     }
   const uint64_t earlier = std::exchange(receiver.unanswered[sender], uncertain);
-  if (in_flight > 0 || uncertain > earlier) add(find_events(bytes_below(node.files(), "/data/spool/"), kMessageMark));
+  if (in_flight == 0 && uncertain <= earlier) return;
+  for (const char* queue : {"/data/spool/", "/data/tail-copies/", "/in/", "/pods/"})
+    add(find_events(bytes_below(node.files(), queue), mark_));
 }
 
 }  // namespace ph::sim

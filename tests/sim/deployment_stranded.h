@@ -1,4 +1,4 @@
-// StrandedMessages: the messages of the shared topics that may arrive after newer ones of their publisher.
+// StrandedMessages: the messages, or lines, that may arrive after newer ones of their publisher or log.
 //
 // If one of several addresses fails, its sender continues with another one. The newer messages then overtake those
 // that wait on the disk of the failed node, and those that were in flight to it, which the sender resends. A node has
@@ -15,8 +15,8 @@ namespace ph::sim {
 
 class StrandedMessages {
  public:
-  /// Watches the nodes of the stage from now on.
-  explicit StrandedMessages(Stage& stage);
+  /// Watches the nodes of the stage from now on, for the events with this mark.
+  explicit StrandedMessages(Stage& stage, std::string_view mark = kMessageMark);
 
   void add(const EventCopies& messages);
   /// Returns whether the message was stranded before that time.
@@ -35,6 +35,7 @@ class StrandedMessages {
   void add_in_flight(Receiver& receiver, size_t sender);
 
   Stage& stage_;
+  const std::string_view mark_;
   std::vector<Receiver> receivers_;  // those that share an upstream with others
   std::map<size_t, Instant> since_;  // by message
 };

@@ -40,6 +40,7 @@ std::map<Flow, FlowCounts> run_seed(uint64_t seed, Deployment plan, std::map<std
   running_command.insert(0, run.stage().plan.to_string());  // for a crash; PH_SIM_LOG=1 adds the actions
   AuditCheck audit(run);
   const std::vector<std::string>& complaints = run.run();
+  run.order().count(totals);
   if (run.sites()) run.sites()->count(totals);
   totals["ids"] += run.stage().ledger.ids();
   if (complaints.empty()) audit.finish(totals);

@@ -29,6 +29,7 @@ class FileWriter : public EventProducer {
       files.append(path, (kind == InputKind::pods ? "2026-09-21T10:00:00.000000000Z stdout F " : "") +
                              stage.ledger.text(event) + "\n");
       stage.ledger.acknowledge(event);
+      stage.ledger.set_log(event, directory);
     }
     announce(path);
     if (makes_directory && stage.world.default_timers) announce(directory);  // otherwise a rescan has to find it
