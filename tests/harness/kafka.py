@@ -198,3 +198,40 @@ class CreatingBroker(DenyingBroker):
         if not self.exists:
             return cluster + struct.pack(">ih", 1, UNKNOWN_TOPIC) + name + bytes(5)
         return cluster + struct.pack(">ih", 1, 0) + name + struct.pack(">xih6i", 1, 0, 0, 1, 1, 1, 1, 1)
+
+
+class NumberingBroker(CreatingBroker):
+    """Keeps its uncompressed batches. Like Kafka, it acknowledges a batch with known sequence numbers without storing it."""
+
+    def __init__(self, topic):
+        self.batches, self.known, self.producers, self.connections, self.dead = [], set(), 0, [], set()
+        super().__init__(topic)
+        self.exists = True
+
+    def finish_request(self, request, client_address):
+        self.connections.append((threading.current_thread(), request))
+        super().finish_request(request, client_address)
+
+    def answer(self, api, frame):
+        if api == INIT_PRODUCER_ID:
+            self.producers += 1
+            return struct.pack(">ihqh", 0, 0, self.producers, 0)
+        if api == PRODUCE:
+            if threading.current_thread() in self.dead:
+                raise ConnectionResetError
+            batch = frame[frame.index(struct.pack(">h", len(self.topic)) + self.topic) + 2 + len(self.topic) + 12:]
+            numbers = struct.unpack(">qhii", batch[43:61])  # producer, epoch, first sequence number, records
+            if numbers not in self.known:
+                self.known.add(numbers)
+                self.batches.append(batch)
+        return super().answer(api, frame)
+
+    def forget_future(self, at_once):
+        """Has the next record of the present producer, as if its machine had sent it after a snapshot and has now resumed.
+        The producer finds its connections closed, either at once or with its next records."""
+        producer, epoch, first, records = max(self.known)
+        self.known.add((producer, epoch, first + records, 1))
+        self.dead = {thread for thread, _ in self.connections}
+        for _, connection in self.connections if at_once else ():
+            with contextlib.suppress(OSError):
+                connection.shutdown(socket.SHUT_RDWR)

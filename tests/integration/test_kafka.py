@@ -94,6 +94,23 @@ def test_duplicates_after_a_crash_are_counted_and_have_one_identity(net, mock):
     assert edge.total("maybe_duplicate") == 2
 
 
+@pytest.mark.parametrize("at_once", [True, False], ids=["closed-while-idle", "closed-by-the-request"])
+def test_a_producer_that_resumes_from_a_snapshot_loses_no_line(net, at_once):
+    broker = kafka.NumberingBroker("resumed")
+    try:
+        keys = {"protocol": "kafka", "addresses": [f"kafka://127.0.0.1:{broker.port}"], "compress": "none"}
+        edge = net.node("edge", agent={}, routes=TO_KAFKA, upstreams={"kafka": keys})
+        append(edge.source_dir / "resumed.log", "old line\n")
+        wait_total(edge.start(), "delivered", 1)
+        broker.forget_future(at_once)
+        append(edge.source_dir / "resumed.log", "new line\n")
+        wait_total(edge, "delivered", 2)
+        assert [b"new line" in batch for batch in broker.batches] == [False, True]
+        assert at_once or edge.total("maybe_duplicate") == 1
+    finally:
+        broker.end()
+
+
 def test_a_batch_that_was_damaged_on_its_way_is_sent_again(net, mock):
     edge = edge_to(net, mock)
     mock.fail_requests(*[kafka.CORRUPT_MESSAGE] * 3)

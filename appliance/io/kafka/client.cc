@@ -1,6 +1,7 @@
 #include "io/kafka/client.h"
 
 #include <librdkafka/rdkafka.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <array>
@@ -8,10 +9,12 @@
 #include <charconv>
 #include <map>
 #include <set>
+#include <thread>
 #include <tuple>
 #include <utility>
 
 #include "base/json_text.h"
+#include "io/kafka/connection_chain.h"
 #include "io/kafka/failure_text.h"
 #include "io/kafka/library.h"
 #include "io/kafka/statistics.h"
@@ -140,6 +143,50 @@ std::optional<Duration> retention_of(rd_kafka_event_t* event) {
   return out;
 }
 
+/// The library gives each broker a thread, and that is all that its callbacks for answers and sockets have in common.
+ConnectionChain::Broker broker_of_this_thread() {
+  return std::hash<std::thread::id>()(std::this_thread::get_id());
+}
+
+thread_local bool is_broker_thread = false;
+
+rd_kafka_resp_err_t note_thread(rd_kafka_t* /*handle*/, rd_kafka_thread_type_t type, const char* /*name*/,
+                                void* /*chain*/) {
+  is_broker_thread = type == RD_KAFKA_THREAD_BROKER;
+  return RD_KAFKA_RESP_ERR_NO_ERROR;
+}
+
+/// Runs before the reports of the answer are queued. Connections to the configured addresses have no broker id. Older
+/// libraries go on to use them for records, while newer ones close them after their first use.
+rd_kafka_resp_err_t note_answer(rd_kafka_t* /*handle*/, int /*socket*/, const char* /*name*/, int32_t broker_id,
+                                int16_t api, int16_t /*version*/, int32_t /*correlation*/, size_t /*size*/,
+                                int64_t /*round_trip*/, rd_kafka_resp_err_t error, void* chain) {
+  using enum ConnectionChain::Request;
+  constexpr int16_t kProduce = 0, kInitProducerId = 22;
+  const ConnectionChain::Request request = api == kProduce ? records : api == kInitProducerId ? producer_id : other;
+  constexpr uint32_t kClosesFirstConnectionsSince = 0x020a0000;
+  const bool passing = broker_id < 0 && kafka_library_version() >= kClosesFirstConnectionsSince;
+  if (is_broker_thread && error == RD_KAFKA_RESP_ERR_NO_ERROR)
+    static_cast<ConnectionChain*>(chain)->answered(passing ? std::nullopt : std::optional(broker_of_this_thread()),
+                                                   request);
+  return RD_KAFKA_RESP_ERR_NO_ERROR;
+}
+
+/// Makes the library tell `chain` about its connections.
+void watch_connections(rd_kafka_conf_t* settings, ConnectionChain& chain) {
+  rd_kafka_conf_set_opaque(settings, &chain);
+  rd_kafka_conf_set_closesocket_cb(settings, [](int socket, void* own) {
+    static_cast<ConnectionChain*>(own)->closed(broker_of_this_thread());
+    return ::close(socket);
+  });
+  const auto on_new = [](rd_kafka_t* handle, const rd_kafka_conf_t*, void* own, char*, size_t) {
+    const rd_kafka_resp_err_t error = rd_kafka_interceptor_add_on_thread_start(handle, "chain", note_thread, own);
+    if (error != RD_KAFKA_RESP_ERR_NO_ERROR) return error;
+    return rd_kafka_interceptor_add_on_response_received(handle, "chain", note_answer, own);
+  };
+  rd_kafka_conf_interceptor_add_on_new(settings, "chain", on_new, &chain);
+}
+
 }  // namespace
 
 /// An instance of the library, with its topics. The destructor joins its threads.
@@ -150,9 +197,9 @@ class KafkaInstance {
     std::atomic<int32_t> partitions = 0;  // set by any thread that gives a record its partition
   };
 
-  /// `events`: the kinds of events in the main queue.
+  /// `events`: the kinds of events in the main queue. `chain` is null unless the connections are watched.
   static Result<std::unique_ptr<KafkaInstance>> open(const port::KafkaOptions& options, const Properties& own,
-                                                     int events) {
+                                                     int events, std::unique_ptr<ConnectionChain> chain = nullptr) {
     std::array<char, 512> fault{};
     std::unique_ptr<rd_kafka_conf_t, void (*)(rd_kafka_conf_t*)> settings(rd_kafka_conf_new(), rd_kafka_conf_destroy);
     for (const Properties& properties : {connection_properties(options), own})
@@ -161,13 +208,23 @@ class KafkaInstance {
           return fail(port::kafka_errors::no_producer, fault.data());
     rd_kafka_conf_set_events(settings.get(), events);
     rd_kafka_conf_set_log_cb(settings.get(), nullptr);
+    if (chain) watch_connections(settings.get(), *chain);
     rd_kafka_t* const handle = rd_kafka_new(RD_KAFKA_PRODUCER, settings.get(), fault.data(), fault.size());
+    // The instance owns the settings. After a failure, the library has freed their interceptors, and would do so again.
+    if (handle || chain) std::ignore = settings.release();
     if (!handle) return fail(port::kafka_errors::no_producer, fault.data());
-    std::ignore = settings.release();  // the instance owns them
-    return std::make_unique<KafkaInstance>(handle);
+    return std::make_unique<KafkaInstance>(handle, std::move(chain));
   }
 
-  explicit KafkaInstance(rd_kafka_t* handle) : handle_(handle), queue_(rd_kafka_queue_get_main(handle)) {}
+  /// Destroys an instance on another thread.
+  static void end(std::unique_ptr<KafkaInstance> instance, std::list<std::future<void>>& ending) {
+    if (!instance) return;
+    ending.remove_if([](const std::future<void>& one) { return one.wait_for(0s) == std::future_status::ready; });
+    ending.push_back(std::async(std::launch::async, [own = std::move(instance)]() mutable { own.reset(); }));
+  }
+
+  KafkaInstance(rd_kafka_t* handle, std::unique_ptr<ConnectionChain> chain)
+      : chain_(std::move(chain)), handle_(handle), queue_(rd_kafka_queue_get_main(handle)) {}
   KafkaInstance(const KafkaInstance&) = delete;
   KafkaInstance& operator=(const KafkaInstance&) = delete;
   ~KafkaInstance() {
@@ -179,6 +236,7 @@ class KafkaInstance {
 
   rd_kafka_t* handle() const { return handle_; }
   rd_kafka_queue_t* queue() const { return queue_; }
+  const ConnectionChain& chain() const { return *chain_; }
 
   /// From the first call on, the instance asks the brokers about the topic. Its handle is null if the name is invalid.
   Topic& topic(const std::string& name) {
@@ -199,6 +257,7 @@ class KafkaInstance {
     return rd_kafka_msg_partitioner_murmur2_random(topic, key, size, count, own, tag);
   }
 
+  const std::unique_ptr<ConnectionChain> chain_;
   rd_kafka_t* const handle_;
   rd_kafka_queue_t* const queue_;
   std::map<std::string, Topic> topics_;
@@ -267,13 +326,7 @@ class KafkaClient::Producer final : public port::KafkaProducer {
   }
 
  private:
-  void end(std::unique_ptr<KafkaInstance> instance) {
-    if (!instance) return;
-    client_.ending_.remove_if(
-        [](const std::future<void>& one) { return one.wait_for(0s) == std::future_status::ready; });
-    client_.ending_.push_back(
-        std::async(std::launch::async, [ending = std::move(instance)]() mutable { ending.reset(); }));
-  }
+  void end(std::unique_ptr<KafkaInstance> instance) { KafkaInstance::end(std::move(instance), client_.ending_); }
 
   /// Lets the brokers create a topic, if they are set to. An instance asks about its topics as long as it lives, and
   /// the library permits their creation for all of these requests or for none. The producer itself would therefore
@@ -306,6 +359,7 @@ class KafkaClient::Producer final : public port::KafkaProducer {
     for (size_t reports = 0; reports < kReportsPerTurn;) {
       rd_kafka_event_t* const event = rd_kafka_queue_poll(queue_, 0);
       if (!event) return;
+      check_chain();
       const rd_kafka_event_type_t type = rd_kafka_event_type(event);
       if (type == RD_KAFKA_EVENT_DR) reports += read_reports(event);
       if (type == RD_KAFKA_EVENT_STATS) read_state(read_kafka_statistics(rd_kafka_event_stats(event)));
@@ -316,6 +370,15 @@ class KafkaClient::Producer final : public port::KafkaProducer {
       rd_kafka_event_destroy(event);
     }
     read_soon();
+  }
+
+  /// The end comes before the library can repeat its requests on new connections, where they would cause duplicates.
+  void check_chain() {
+    if (ended_ || !instance_->chain().broken()) return;
+    ended_ = true;
+    recall();
+    handler_.on_state({});
+    handler_.on_end("the connections to the brokers were lost");
   }
 
   /// The answer to one batch is one event. Returns the number of its records.
@@ -330,9 +393,11 @@ class KafkaClient::Producer final : public port::KafkaProducer {
     const char* const topic = rd_kafka_topic_name(batch.front()->rkt);
     if (is_unknown_topic(batch.front()->err)) create(topic);
     if (creator_ && batch.front()->err == RD_KAFKA_RESP_ERR_NO_ERROR && creating_.contains(topic)) end_creator();
+    const bool doubted = batch.front()->err == RD_KAFKA_RESP_ERR_NO_ERROR && instance_->chain().doubts_reports();
     for (const rd_kafka_message_t* message : batch) {
       const bool maybe_stored = rd_kafka_message_status(message) != RD_KAFKA_MSG_STATUS_NOT_PERSISTED;
-      port::KafkaReport report = report_of(message->_private, message->err, maybe_stored);
+      port::KafkaReport report =
+          report_of(message->_private, doubted ? RD_KAFKA_RESP_ERR__TRANSPORT : message->err, maybe_stored);
       report.partition = message->partition;
       report.time = from_unix_ms(rd_kafka_message_timestamp(message, nullptr));
       report.batch_bytes = bytes;
@@ -391,9 +456,15 @@ class KafkaClient::Producer final : public port::KafkaProducer {
 
 Result<std::unique_ptr<port::KafkaProducer>> KafkaClient::open(const port::KafkaOptions& options,
                                                                port::KafkaHandler& handler) {
+  // A watched instance that fails leaks its settings. So one without brokers tries the files and the login first.
+  if (options.tls || !options.username.empty()) {
+    PH_ASSIGN(std::unique_ptr<KafkaInstance> trial, KafkaInstance::open(options, {{"bootstrap.servers", ""}}, 0));
+    KafkaInstance::end(std::move(trial), ending_);
+  }
   PH_ASSIGN(std::unique_ptr<KafkaInstance> instance,
             KafkaInstance::open(options, producer_properties(options),
-                                RD_KAFKA_EVENT_DR | RD_KAFKA_EVENT_ERROR | RD_KAFKA_EVENT_STATS | RD_KAFKA_EVENT_LOG));
+                                RD_KAFKA_EVENT_DR | RD_KAFKA_EVENT_ERROR | RD_KAFKA_EVENT_STATS | RD_KAFKA_EVENT_LOG,
+                                std::make_unique<ConnectionChain>()));
   return std::make_unique<Producer>(*this, options, std::move(instance), handler);
 }
 
