@@ -222,8 +222,6 @@ void Operator::resume(Stage& future) {
   Node& node = *stage_.hosts[victim].node;
   const Duration age = future.world.now() - world_.now();
   stage_.note(node.name() + " resumes from a snapshot that is " + std::to_string(age / 1s) + " s old");
-  constexpr Duration kRestoreTakes = 5s;
-  stage_.hosts[victim].paused = age + kRestoreTakes;
   DiskLoss loss = disks_before_loss(future);
   // Events that the victim has not committed can still vanish in a crash.
   if (node.between_commits()) loss.after = find_events(bytes_below(node.files(), "/"));
@@ -239,9 +237,8 @@ void Operator::resume(Stage& future) {
     if (future.plan.hosts[host].renames > stage_.plan.hosts[host].renames) rename_route(host);
   }
   // The victim takes new events, and fails before a receiver can show it the snapshot.
-  const Duration earliest = stage_.plan.old_snapshot ? 2 * relay::PauseWatch::kInterval : Duration(500ms);
   if (stage_.plan.power_cuts)
-    later(world_.between(earliest, 3s), [this, victim] { take_down(victim, world_.between(0s, 2s), false); });
+    later(world_.between(500ms, 3s), [this, victim] { take_down(victim, world_.between(0s, 2s), false); });
 }
 
 void Operator::change_disk(Node& node) {

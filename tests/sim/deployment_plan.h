@@ -106,7 +106,7 @@ struct Deployment {
   Accident accident = Accident::none;
   size_t victim = 0;          // host
   int resume_second = 0;      // the time of the snapshot for Accident::resume
-  bool old_snapshot = false;  // it is a minute old. Only then does the victim have a hardware clock
+  bool old_snapshot = false;  // it is a minute old, instead of some seconds. No machine has a hardware clock
   bool long_files = false;    // the agent rotates no spool file during the faults, so its streams outlast a snapshot
   bool power_cuts = false;
   bool short_timers = false;  // with each seed

@@ -20,10 +20,6 @@ Stage::Stage(uint64_t seed, Deployment deployment, DeliveryLedger::Read read)
     NodeOptions options{
         .name = plan.hosts[i].name, .config = config_of(plan, i), .adjust = shrink_spools, .segment_bytes = 4096};
     options.clock_trusted = [this, i] { return hosts[i].clock_offset == Duration{}; };
-    if (plan.old_snapshot && i == plan.victim)
-      options.host_clock = [this, i] {
-        return from_unix_ms((world.now() + hosts[i].paused).time_since_epoch() / 1s * 1000);
-      };
     hosts.push_back({std::make_unique<Node>(world, fabric, std::move(options)), plan.hosts[i].listed});
     for (const HostPlan& other : plan.hosts)
       fabric.way(plan.hosts[i].name, other.name).latency = world.between(100us, 40ms);

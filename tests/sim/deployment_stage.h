@@ -18,7 +18,6 @@ struct StageHost {
   Instant down_until{};
   Instant running_since = kNever;  // without a request to stop
   Instant disk_since{};            // its latest accident
-  Duration paused{};               // its hardware clock has advanced so much more than its other clocks
   Duration clock_offset{};
   Instant clock_set{};
   bool clock_went_back = false;  // after its first start

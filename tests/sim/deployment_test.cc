@@ -32,6 +32,7 @@ Deployment deployment_of(uint64_t seed) {
   Deployment plan = drawn_deployment(seed);
   Random random(seed ^ 0xDEFA17);
   if (World(seed).default_timers && seed % 5 != 0) use_defaults(plan, random);
+  plan.old_snapshot = plan.accident == Accident::resume && random.chance(0.5);
   return plan;
 }
 
@@ -81,9 +82,9 @@ TEST(Deployments, a_resumed_edge_without_a_hardware_clock_fails_at_once) {
   run_resumed_edges(seed_range(number_from("PH_SIM_SEEDS", kSampleSeeds)), false);
 }
 
-/// The receiver has no sample at the positions of the first new events. Without PauseWatch, some seeds lose them.
-TEST(Deployments, a_resumed_edge_notices_an_old_snapshot_by_its_hardware_clock) {
-  run_resumed_edges(seed_range(20, 41), true);
+/// The pages of the receiver have no sample at the positions of the first new events. Only its recent samples do.
+TEST(Deployments, an_edge_that_resumes_from_an_old_snapshot_fails_at_once) {
+  run_resumed_edges(seed_range(number_from("PH_SIM_SEEDS", 20), 41), true);
 }
 
 /// Cases that are too rare for the sample. A change of the generator gives these seeds other deployments.

@@ -28,29 +28,52 @@ void PageSamples::add(const event::Block& block) {
   if (form == Form::message) {
     if (accepted_ms(block) == latest_ms_) return;
     latest_ms_ = std::max(latest_ms_, accepted_ms(block));
-    return insert({block.id.first, 0, static_cast<uint32_t>(accepted_ms(block)), form});
+    insert({block.id.first, 0, static_cast<uint32_t>(accepted_ms(block)), form});
+    return thin_out();
   }
   const ByteView lines = block.payload.view();
   for (size_t at = 0; at < lines.size();) {
     if (at > 0 && samples_.size() == kSamplesMax) at = lines.rfind('\n', lines.size() - 2) + 1;
     const size_t end = lines.find('\n', at) + 1;
-    PH_ASSERT(end > at, "decoded lines end with a newline");
-    // A joined event may have further lines on another path, so its newline is left out.
-    const Form own = form_of(block, at);
-    const ByteView line = lines.substr(at, end - at - (own == Form::joined ? 1 : 0));
-    insert({event::position_at(block, at), static_cast<uint32_t>(line.size()), crc32c(line), own});
+    insert(line_at(block, at, end));
+    thin_out();
     at = end;
   }
+}
+
+/// A machine that resumes from a snapshot begins a new block with its first new event. So the first lines of the blocks
+/// of its forgotten future are where the two differ.
+std::optional<uint64_t> PageSamples::keep(const event::Block& block, link::Range positions) {
+  const Form form = form_of(block);
+  if (form == Form::message) insert({block.id.first, 0, static_cast<uint32_t>(accepted_ms(block)), form});
+  if (form == Form::message || form == Form::none) return std::nullopt;
+  const ByteView lines = block.payload.view();
+  for (size_t at = 0, count = 0; at < lines.size() && count < kKeptLines; ++count) {
+    const uint64_t position = event::position_at(block, at);
+    if (position >= positions.last) return position;
+    const size_t end = lines.find('\n', at) + 1;
+    if (position >= positions.first) insert(line_at(block, at, end));
+    at = end;
+  }
+  return std::nullopt;
+}
+
+PageSamples::Sample PageSamples::line_at(const event::Block& block, size_t offset, size_t end) {
+  PH_ASSERT(end > offset, "decoded lines end with a newline");
+  // A joined event may have further lines on another path, so its newline is left out.
+  const Form form = form_of(block, offset);
+  const ByteView line = block.payload.view().substr(offset, end - offset - (form == Form::joined ? 1 : 0));
+  return {event::position_at(block, offset), static_cast<uint32_t>(line.size()), crc32c(line), form};
 }
 
 void PageSamples::insert(const Sample& sample) {
   const auto at = std::ranges::lower_bound(samples_, sample.position, {}, &Sample::position);
   if (at == samples_.end() || at->position != sample.position) samples_.insert(at, sample);
-  if (samples_.size() > kSamplesMax) thin_out();
 }
 
 /// Removes the sample that leaves the smallest hole in relation to its distance from the end.
 void PageSamples::thin_out() {
+  if (samples_.size() <= kSamplesMax) return;
   const auto hole = [this](auto at) {
     return static_cast<double>(at[1].position - at[-1].position) /
            static_cast<double>(samples_.back().position - at[-1].position);
@@ -80,8 +103,13 @@ std::optional<bool> PageSamples::matches(const Sample& sample, const event::Bloc
   return sample.hash == crc32c(block.payload.view().substr(offset, sample.size));
 }
 
-bool PageSamples::contests(const event::Block& block, uint64_t known_end) {
-  bool same = false, differs = form_of(block) == Form::message && latest_ms_ != 0 && accepted_ms(block) > latest_ms_;
+bool PageSamples::contradicts(const event::Block& block) const {
+  return std::ranges::any_of(samples_, [&block](const Sample& sample) { return matches(sample, block) == false; });
+}
+
+bool PageSamples::contests(const event::Block& block, uint64_t known_end, bool differs) {
+  bool same = false;
+  differs = differs || (form_of(block) == Form::message && latest_ms_ != 0 && accepted_ms(block) > latest_ms_);
   for (const Sample& sample : samples_)
     if (const auto match = matches(sample, block)) (*match ? same : differs) = true;
   const bool contested = block.id.first < contested_.last && block.id.last > contested_.first;
@@ -108,7 +136,7 @@ void PageSamples::decode(Reader& in) {
   contested_.first = in.varint();
   contested_.last = contested_.first + in.varint();
   uint64_t position = 0;
-  for (uint64_t left = std::min<uint64_t>(in.varint(), kSamplesMax); left > 0; --left) {
+  for (uint64_t left = std::min<uint64_t>(in.varint(), kKeptMax); left > 0; --left) {
     position += in.varint();
     const uint64_t size = in.varint();
     samples_.push_back({position, static_cast<uint32_t>(size >> 2), in.fixed<uint32_t>(), static_cast<Form>(size & 3)});

@@ -18,14 +18,21 @@ namespace ph::relay {
 
 class PageSamples {
  public:
-  static constexpr size_t kSamplesMax = 24;  // then older ones are thinned out
+  static constexpr size_t kSamplesMax = 24;  // then add() thins out older ones
+  static constexpr size_t kKeptMax = 4096;   // of keep(): one for each position of its largest range
+  static constexpr size_t kKeptLines = 16;   // of one block
 
   /// Takes the first and the last event of a block that is stored, and the others while there is room.
   void add(const event::Block& block);
+  /// Takes a message, or those of the first kKeptLines lines that begin in `positions`. Returns the position of the
+  /// next line among these first ones, if there is one. Not for an object that add() is used on.
+  std::optional<uint64_t> keep(const event::Block& block, link::Range positions);
+  /// Returns true if the block has another event than a sample.
+  bool contradicts(const event::Block& block) const;
   void remove(link::Range positions);
   /// Returns true if the block, which has known positions, may have other events there. After one difference that
-  /// holds for all positions up to `known_end`, unless a sample shows the opposite.
-  bool contests(const event::Block& block, uint64_t known_end);
+  /// holds for all positions up to `known_end`, unless a sample shows the opposite. `differs`: other samples show one.
+  bool contests(const event::Block& block, uint64_t known_end, bool differs = false);
 
   void encode(std::string& out) const;
   /// Malformed input leaves no samples.
@@ -41,6 +48,7 @@ class PageSamples {
   };
   static Form form_of(const event::Block& block, size_t offset = 0);
   static std::optional<bool> matches(const Sample& sample, const event::Block& block);
+  static Sample line_at(const event::Block& block, size_t offset, size_t end);
   void insert(const Sample& sample);
   void thin_out();
 

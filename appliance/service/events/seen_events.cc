@@ -20,7 +20,11 @@ constexpr uint8_t kSeenVersion = stored::version("seen_events");
 constexpr uint8_t kSeenPartsVersion = stored::version("seen_parts");
 constexpr Duration kSeenSweepInterval = std::chrono::milliseconds(200);
 constexpr size_t kSeenSweepBatch = 1000;
-constexpr size_t kFormerRoutesMax = 8;  // each one costs a lookup for each block
+constexpr size_t kFormerRoutesMax = 8;              // each one costs a lookup for each block
+constexpr uint64_t kFirstEra = uint64_t{1} << 63U;  // in keys, behind all generations
+constexpr uint16_t kFirstSlice = 1U << 15U;         // in names, behind all parts
+constexpr uint64_t kEraBytesStep = 64 << 10;        // d/state follows the size of an era in these steps
+constexpr uint64_t kSlicesCompared = 8;             // at each end of a block
 
 int page_bits(event::BlockKind kind) {
   return kind == event::BlockKind::message ? 12 : 24;
@@ -28,6 +32,35 @@ int page_bits(event::BlockKind kind) {
 
 uint64_t part_size(event::BlockKind kind) {
   return kind == event::BlockKind::message ? 1U << 8U : 1U << 15U;
+}
+
+uint64_t slice_size(event::BlockKind kind) {
+  return kind == event::BlockKind::message ? 64 : PageSamples::kKeptMax;
+}
+
+/// Returns the beginning of the names of the pages of a stream.
+std::string stem_of(std::string_view scope, const event::EventId& id) {
+  std::string name;
+  name.reserve(kPartKeySize);
+  put_key(name, link::target_hash(scope));
+  name.append(id.origin.bytes());
+  put_key(name, id.stream.value);
+  return name;
+}
+
+std::string slice_name(std::string_view scope, const event::Block& block, uint64_t position) {
+  std::string name = stem_of(scope, block.id);
+  const int bits = page_bits(block.kind);
+  put_key(name, position >> bits);
+  const uint64_t number = kFirstSlice + position % (uint64_t{1} << bits) / slice_size(block.kind);
+  name.push_back(static_cast<char>(number >> 8U));
+  name.push_back(static_cast<char>(number));
+  return name;
+}
+
+bool is_slice(std::string_view name) {
+  return name.size() == kPartKeySize - kPagePrefix.size() - sizeof(uint64_t) &&
+         static_cast<uint8_t>(name[name.size() - 2]) >= kFirstSlice >> 8U;
 }
 
 void append_range(std::vector<link::Range>& to, link::Range range) {
@@ -47,8 +80,14 @@ uint64_t end_of(event::BlockKind kind, const event::EventId& id) {
 
 }  // namespace
 
-SeenEvents::SeenEvents(port::Loop& loop, port::KeyedStore& store, commit::Committer& committer, size_t pages_max)
-    : loop_(loop), store_(store), committer_(committer), pages_max_(pages_max), sweep_timer_(loop.make_timer()) {}
+SeenEvents::SeenEvents(port::Loop& loop, port::KeyedStore& store, commit::Committer& committer, size_t pages_max,
+                       uint64_t era_bytes_max)
+    : loop_(loop),
+      store_(store),
+      committer_(committer),
+      pages_max_(pages_max),
+      era_{.bytes_max = era_bytes_max},
+      sweep_timer_(loop.make_timer()) {}
 
 SeenEvents::~SeenEvents() {
   *alive_ = false;
@@ -77,12 +116,16 @@ Result<> SeenEvents::load() {
     }
     for (uint64_t left = in.at_end() ? 0 : in.varint(); left > 0 && in.ok(); --left)
       if (Route route{std::string(in.sized()), in.varint()}; in.ok()) routes_.push_back(std::move(route));
+    if (in.ok() && !in.at_end()) {
+      era_.number = std::max<uint64_t>(in.varint() % kFirstEra, 1);
+      era_.bytes = era_.bytes_stored = in.varint();
+    }
   }
   PH_TRY(store_.scan(key(generation_, {}), [this](ByteView found, ByteView) {
     if (found.size() != kPartKeySize) ++(found.size() == kPageKeySize ? pages_ : closed_);
     return true;
   }));
-  if (generation_ > 1) sweep_timer_->start(kSeenSweepInterval, [this] { sweep(); });
+  if (generation_ > 1 || era_.number > 1) sweep_timer_->start(kSeenSweepInterval, [this] { sweep(); });
   return {};
 }
 
@@ -116,11 +159,7 @@ std::string SeenEvents::key(uint64_t generation, std::string_view name) const {
 template <class Visit>
 void SeenEvents::for_each_page(std::string_view scope, event::BlockKind kind, const event::EventId& id, Visit visit) {
   const int bits = page_bits(kind);
-  std::string name;
-  name.reserve(40);
-  put_key(name, link::target_hash(scope));
-  name.append(id.origin.bytes());
-  put_key(name, id.stream.value);
+  std::string name = stem_of(scope, id);
   const size_t stem = name.size();
   const uint64_t last = end_of(kind, id);
   for (uint64_t at = id.first; at < last;) {
@@ -172,7 +211,8 @@ SeenEvents::Pages::iterator SeenEvents::page(const std::string& name) {
     if (p.pending == 0) idle_.splice(idle_.end(), idle_, p.idle);
     return it;
   }
-  for (uint64_t generation : {generation_, generation_ - 1}) {
+  const uint64_t latest = is_slice(name) ? kFirstEra + era_.number : generation_;
+  for (uint64_t generation : {latest, latest - 1}) {
     auto value = store_.get(key(generation, name));
     if (!value) log_error("seen_events_unreadable", {{"error", value.error().to_string()}});
     if (!value || !*value) continue;
@@ -182,6 +222,7 @@ SeenEvents::Pages::iterator SeenEvents::page(const std::string& name) {
     if ((version == kSeenVersion || version == kSeenPartsVersion) && p.ranges.decode(in)) {
       p.samples.decode(in);
       p.stored = generation == generation_;
+      if (generation == kFirstEra + era_.number) p.era_bytes = kPartKeySize + (*value)->size();
       break;
     }
     stored::skipping("seen_page", key(generation, name));
@@ -228,12 +269,16 @@ void SeenEvents::mark(std::string_view scope, event::BlockKind kind, const event
     to.second.ranges.add(range.first, range.last);
     marks.list_.push_back({to.first, range});
   };
+  bool sampled = false;
   for_each_page(scope, kind, id, [&](Pages::value_type& whole, link::Range range) {
     Page& p = whole.second;
     if (p.ranges.size() >= kPageRangesMax) return;
     // Only new ranges, because undo() removes all of them.
     for (const link::Range& r : missing(whole, kind, range)) {
-      if (sample && r.first == id.first) p.samples.add(*sample);
+      if (sample && r.first == id.first) {
+        p.samples.add(*sample);
+        sampled = true;
+      }
       if (!belongs_in_parts(p, kind, r)) {
         add(whole, r);
         continue;
@@ -244,15 +289,42 @@ void SeenEvents::mark(std::string_view scope, event::BlockKind kind, const event
       marks.list_.push_back({whole.first, r});  // stores the end and the samples
     }
   });
+  if (sample && sampled) keep_recent(scope, *sample, marks);
+}
+
+void SeenEvents::keep_recent(std::string_view scope, const event::Block& block, Marks& marks) {
+  const uint64_t size = slice_size(block.kind);
+  for (std::optional<uint64_t> at = block.id.first; at;) {
+    auto& [name, slice] = *page(slice_name(scope, block, *at));
+    const link::Range positions{*at, *at + std::min(block.id.last - *at, size - *at % size)};
+    at = slice.samples.keep(block, positions);
+    if (positions.last == block.id.last) at.reset();
+    pin(slice);
+    marks.list_.push_back({name, positions});
+  }
+}
+
+/// A block of lines can cover hundreds of slices. One that continues a snapshot differs from some line up to its end.
+bool SeenEvents::recent_differs(std::string_view scope, const event::Block& block) {
+  if (block.id.last <= block.id.first) return false;
+  const uint64_t size = slice_size(block.kind);
+  const uint64_t first = block.id.first / size;
+  const uint64_t last = block.atomic() ? first : (block.id.last - 1) / size;
+  for (uint64_t number = first; number <= last; ++number) {
+    if (number == first + kSlicesCompared) number = std::max(number, last + 1 - kSlicesCompared);
+    if (page(slice_name(scope, block, number * size))->second.samples.contradicts(block)) return true;
+  }
+  return false;
 }
 
 bool SeenEvents::contests(std::string_view scope, const event::Block& block, Marks& marks) {
+  const bool differs = recent_differs(scope, block);
   bool found = false;
   for_each_page(scope, block.kind, block.id, [&](Pages::value_type& whole, link::Range range) {
     Page& p = whole.second;
     const uint64_t known_end = std::max(p.ranges.highest(), p.parts_end);
     if (range.first >= known_end || missing(whole, block.kind, range) == std::vector{range}) return;
-    if (!p.samples.contests(block, known_end)) return;
+    if (!p.samples.contests(block, known_end, differs)) return;
     found = true;
     pin(p);
     marks.list_.push_back({whole.first, {}});  // stores the contested range
@@ -281,24 +353,32 @@ link::Checkpoint SeenEvents::closed(const link::StreamKey& stream) const {
   return {};
 }
 
+std::string SeenEvents::encode_state() const {
+  std::string state(1, static_cast<char>(kSeenVersion));
+  put_varint(state, generation_);
+  put_varint(state, static_cast<uint64_t>(to_unix_ms(began_)) / 1000);
+  put_varint(state, ended_early_);
+  put_varint(state, static_cast<uint64_t>(to_unix_ms(last_early_)) / 1000);
+  put_varint(state, static_cast<uint64_t>(to_unix_ms(before_began_)) / 1000);
+  put_varint(state, routes_.size());
+  for (const Route& route : routes_) {
+    put_sized(state, route.name);
+    put_varint(state, route.removed_in);
+  }
+  put_varint(state, era_.number);
+  put_varint(state, era_.bytes);
+  return state;
+}
+
 void SeenEvents::put(const Marks& marks, port::WriteBatch& to) {
   if (marks.empty()) return;
   const WallTime now = loop_.wall_now();
   const bool old = now - began_ > std::chrono::duration_cast<std::chrono::milliseconds>(kKeepFor);
   if (old || std::max(pages_, closed_) >= pages_max_) next_generation(!old);
-  if (state_due_) {
-    std::string state(1, static_cast<char>(kSeenVersion));
-    put_varint(state, generation_);
-    put_varint(state, static_cast<uint64_t>(to_unix_ms(began_)) / 1000);
-    put_varint(state, ended_early_);
-    put_varint(state, static_cast<uint64_t>(to_unix_ms(last_early_)) / 1000);
-    put_varint(state, static_cast<uint64_t>(to_unix_ms(before_began_)) / 1000);
-    put_varint(state, routes_.size());
-    for (const Route& route : routes_) {
-      put_sized(state, route.name);
-      put_varint(state, route.removed_in);
-    }
-    to.put(std::string(kStateKey), std::move(state));
+  if (era_.bytes >= era_.bytes_max) next_era();
+  if (state_due_ || era_.bytes >= era_.bytes_stored + kEraBytesStep) {
+    to.put(std::string(kStateKey), encode_state());
+    era_.bytes_stored = era_.bytes;
   }
   std::unordered_set<std::string_view> written;
   const std::string* last = nullptr;
@@ -307,12 +387,15 @@ void SeenEvents::put(const Marks& marks, port::WriteBatch& to) {
     last = &m.page;
     if (!written.insert(m.page).second) continue;
     Page& p = cache_.at(m.page);
-    std::string name = key(generation_, m.page);
+    const bool slice = is_slice(m.page);
+    std::string name = key(slice ? kFirstEra + era_.number : generation_, m.page);
     if (!std::exchange(p.stored, true) && name.size() == kPageKeySize) ++pages_;
     std::string value(1, static_cast<char>(p.parts_end > 0 ? kSeenPartsVersion : kSeenVersion));
     if (p.parts_end > 0) put_varint(value, p.parts_end);
     p.ranges.encode(value);
     p.samples.encode(value);
+    if (const size_t bytes = name.size() + value.size(); slice && bytes > p.era_bytes)
+      era_.bytes += bytes - std::exchange(p.era_bytes, bytes);
     to.put(std::move(name), std::move(value));
   }
 }
@@ -344,6 +427,14 @@ void SeenEvents::next_generation(bool early) {
   state_due_ = true;
   pages_ = closed_ = 0;
   for (auto& [name, p] : cache_) p.stored = false;
+  next_era();
+}
+
+void SeenEvents::next_era() {
+  ++era_.number;
+  era_.bytes = 0;
+  state_due_ = true;
+  for (auto& [name, p] : cache_) p.era_bytes = 0;
   sweep_timer_->start(kSeenSweepInterval, [this] { sweep(); });
 }
 
@@ -357,21 +448,26 @@ std::optional<Duration> SeenEvents::short_memory() const {
 /// Removes pages of generations that are looked at no more, some at a time. Each scan begins where the one before
 /// ended: the store would walk over all that was removed since it was compacted.
 void SeenEvents::sweep() {
+  if (swept_.empty()) swept_ = kPagePrefix;
+  if (era_.swept.empty()) era_.swept = key(kFirstEra, {});
   port::WriteBatch entries;
-  size_t count = 0;
-  const std::string end = key(generation_ - 1, {});
-  auto scanned = store_.scan_from(kPagePrefix, swept_.empty() ? kPagePrefix : swept_, [&](ByteView found, ByteView) {
-    if (found >= end || count == kSeenSweepBatch) return false;
-    swept_ = found;
-    entries.remove(swept_);
-    ++count;
-    return true;
-  });
-  if (!scanned) log_error("seen_events_unreadable", {{"error", scanned.error().to_string()}});
-  if (count == 0) return;
+  remove_below(key(generation_ - 1, {}), swept_, entries);
+  remove_below(key(kFirstEra + era_.number - 1, {}), era_.swept, entries);
+  if (entries.empty()) return;
   committer_.request_alone(std::move(entries), [this, alive = alive_] {
     if (*alive) sweep_timer_->start(kSeenSweepInterval, [this] { sweep(); });
   });
+}
+
+/// Moves `from` to the last removed key.
+void SeenEvents::remove_below(const std::string& end, std::string& from, port::WriteBatch& entries) {
+  const auto scanned = store_.scan_from(kPagePrefix, std::string(from), [&](ByteView found, ByteView) {
+    if (found >= end || entries.entries().size() == kSeenSweepBatch) return false;
+    from = found;
+    entries.remove(from);
+    return true;
+  });
+  if (!scanned) log_error("seen_events_unreadable", {{"error", scanned.error().to_string()}});
 }
 
 }  // namespace ph::relay

@@ -18,12 +18,13 @@
 //                      varint number of generations that ended early because they had kPagesMax pages,
 //                      varint time of the last such end, varint time when the generation before began
 //                      (Unix seconds); then optionally varint number of routes, each: sized name, varint generation
-//                      in which it was removed, or 0
+//                      in which it was removed, or 0; then optionally varint era, varint bytes of that era
 //   d/p/<u64 generation><u64 hash of scope><16 origin><u64 stream><u64 page>   u8 version 1, RangeSet,
 //                      optionally PageSamples, which older releases ignore
 //                      A page with parts begins with u8 2, varint end of the positions in its parts
 //   <key of a page><u16 part>   u8 version 1, RangeSet
 //   d/p/<u64 generation><store key of a closed hop stream>   varint end, u32 fingerprint of its checkpoint
+//   d/p/<u64 2^63 + era><name of a page, as above><u16 2^15 + slice>   u8 version 1, empty RangeSet, PageSamples
 // A page is 2^24 positions of a stream of lines, whose positions are bytes, or 4096 of a stream of messages. A page is
 // looked for in the generation of now and the one before, and written in the one of now. An entry with a newer version
 // is an error at load(): this node was downgraded. Of an event that covers more than two pages, the first two count.
@@ -31,6 +32,10 @@
 // Each commit writes its pages whole. A node that gets every second line of a stream would write longer and longer
 // pages, so a page with kPageRanges puts further small ranges into parts: entries of their
 // own for 2^15 bytes or 256 messages.
+//
+// A page keeps few samples of its older events. So each slice of 2^12 bytes or 64 messages also has *recent samples*:
+// of each message, and of the first lines of each block. They have eras instead of generations. An era ends with its
+// generation or at kSeenEraBytes, and two are kept. Release 0.4.0 never reads these entries.
 #pragma once
 
 #include <cstdint>
@@ -53,6 +58,8 @@
 #include "store/commit/committer.h"
 
 namespace ph::relay {
+
+inline constexpr uint64_t kSeenEraBytes = 32 << 20;  // four million samples
 
 class SeenEvents {
  public:
@@ -79,7 +86,8 @@ class SeenEvents {
     std::vector<Mark> list_;
   };
 
-  SeenEvents(port::Loop& loop, port::KeyedStore& store, commit::Committer& committer, size_t pages_max = kPagesMax);
+  SeenEvents(port::Loop& loop, port::KeyedStore& store, commit::Committer& committer, size_t pages_max = kPagesMax,
+             uint64_t era_bytes_max = kSeenEraBytes);
   ~SeenEvents();
   /// Errors: of the store, relay.seen_newer.
   Result<> load();
@@ -118,10 +126,18 @@ class SeenEvents {
     link::RangeSet ranges;
     PageSamples samples;
     uint64_t parts_end = 0;  // its parts have no later position
+    size_t era_bytes = 0;    // of a slice: the size of its entry in this era
     Instant used{};
     size_t pending = 0;                            // marks that are neither durable nor undone
     bool stored = false;                           // in this generation
     std::list<const std::string*>::iterator idle;  // in idle_, while pending == 0
+  };
+  struct Era {
+    uint64_t bytes_max = 0;
+    uint64_t number = 1;
+    uint64_t bytes = 0;
+    uint64_t bytes_stored = 0;  // in d/state
+    std::string swept{};        // sweep() removed all slices below this key
   };
   struct Route {
     std::string name;
@@ -136,19 +152,25 @@ class SeenEvents {
   void for_each_part(Pages::value_type& whole, event::BlockKind kind, link::Range range, Visit visit);
   std::vector<link::Range> missing(Pages::value_type& whole, event::BlockKind kind, link::Range range);
   bool belongs_in_parts(const Page& whole, event::BlockKind kind, link::Range range) const;
+  void keep_recent(std::string_view scope, const event::Block& block, Marks& marks);
+  bool recent_differs(std::string_view scope, const event::Block& block);
   Pages::iterator page(const std::string& name);
   void pin(Page& page);
   void unpin(const std::string& name);
   void evict();
   std::string key(uint64_t generation, std::string_view name) const;
   void next_generation(bool early);
+  void next_era();
+  std::string encode_state() const;
   void sweep();
+  void remove_below(const std::string& end, std::string& from, port::WriteBatch& entries);
 
   port::Loop& loop_;
   port::KeyedStore& store_;
   commit::Committer& committer_;
   const size_t pages_max_;
   uint64_t generation_ = 1;
+  Era era_;
   WallTime began_{};
   bool state_due_ = true;  // not in the store yet
   std::vector<Route> routes_;

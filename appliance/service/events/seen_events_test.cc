@@ -48,6 +48,31 @@ struct SeenTest : testing::Test {
       seen->undo(marks);
     }
   }
+  /// Returns a message, or a line of ten bytes, with this number in its stream. `variant` makes it another event.
+  static event::Block numbered(BlockKind kind, uint64_t number, int variant = 0) {
+    const uint64_t size = kind == BlockKind::lines ? 10 : 1;
+    event::Block block{.kind = kind, .id = id(number * size, (number + 1) * size), .events = 1};
+    block.accepted_at = from_unix_ms(static_cast<int64_t>(5000 + number / 3) - variant);
+    block.payload = Slice(std::to_string(100'000'000 + 2 * number + static_cast<uint64_t>(variant)) + "\n");
+    return block;
+  }
+  void take_numbered(BlockKind kind, uint64_t first, uint64_t last) {
+    for (uint64_t number = first; number < last; ++number) {
+      const event::Block block = numbered(kind, number);
+      SeenEvents::Marks marks;
+      port::WriteBatch entries;
+      seen->mark("r/a", kind, block.id, marks, &block);
+      seen->put(marks, entries);
+      store.write(entries, true).value();
+      seen->durable(marks);
+    }
+  }
+  /// Restarts first, so that no earlier answer counts.
+  bool contests(const event::Block& block) {
+    seen = open();
+    SeenEvents::Marks marks;
+    return seen->contests("r/a", block, marks);
+  }
   size_t stored() {
     size_t count = 0;
     store.scan("d/p/", [&](ByteView, ByteView) { return ++count > 0; }).value();
@@ -56,6 +81,34 @@ struct SeenTest : testing::Test {
 };
 
 }  // namespace
+
+TEST_F(SeenTest, another_event_is_recognized_at_each_known_position) {
+  for (const BlockKind kind : {BlockKind::message, BlockKind::lines}) {
+    port::WriteBatch all;
+    store.scan("d/", [&](ByteView key, ByteView) { return all.remove(std::string(key)), true; }).value();
+    store.write(all, true).value();
+    seen = open();
+    take_numbered(kind, 0, 900);
+    for (uint64_t number = 0; number < 900; ++number) {
+      ASSERT_FALSE(contests(numbered(kind, number))) << number;
+      ASSERT_TRUE(contests(numbered(kind, number, 1))) << number;
+    }
+  }
+}
+
+TEST_F(SeenTest, recent_samples_have_a_limit_that_costs_no_mark) {
+  constexpr uint64_t kEraBytes = 4096;
+  seen = std::make_unique<SeenEvents>(loop, store, committer, SeenEvents::kPagesMax, kEraBytes);
+  seen->load().value();
+  take_numbered(BlockKind::message, 0, 4000);
+  loop.advance(std::chrono::seconds(5));
+  size_t bytes = 0;
+  store.scan("d/p/", [&](ByteView key, ByteView value) { return (bytes += key.size() + value.size()) > 0; }).value();
+  EXPECT_LT(bytes, 3 * kEraBytes);
+  EXPECT_THAT(seen->unseen("r/a", BlockKind::message, id(0, 4000)), IsEmpty());
+  for (uint64_t number = 3600; number < 4000; ++number) ASSERT_TRUE(contests(numbered(BlockKind::message, number, 1)));
+  EXPECT_FALSE(contests(numbered(BlockKind::message, 100)));
+}
 
 TEST_F(SeenTest, a_removed_route_is_remembered_as_long_as_its_marks) {
   uint64_t stream = 0;
