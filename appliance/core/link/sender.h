@@ -280,6 +280,7 @@ struct FarWait {
   SourceIndex source = 0;
   RangeSet positions;
   std::vector<uint64_t> given_below{};  // by connection: the end of the positions that it may have got
+  uint64_t opened = 0;                  // lower for a stream that its source has listed or offered earlier
 };
 
 class Sender {

@@ -120,6 +120,7 @@ struct RangeOwner {
 struct SenderQueue {  // Large class: the record of a stream
   StreamId id;
   SourceIndex source = 0;
+  uint64_t opened = 0;  // the number of streams before it
   uint64_t settled = 0;
   uint64_t next = 0;      // end of the last batch offered
   uint64_t assigned = 0;  // SenderStream::assigned
@@ -249,6 +250,7 @@ struct SenderState {
   std::vector<SenderSource> sources;
   std::vector<SenderPeer> peers;
   std::map<StreamId, SenderQueue> streams;
+  uint64_t streams_opened = 0;
   std::vector<SenderEffect> effects;
 };
 

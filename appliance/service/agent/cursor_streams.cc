@@ -40,8 +40,12 @@ Cursor* CursorStreams::find_any(StreamId stream) const {
 }
 
 std::vector<port::OpenStream> CursorStreams::open() const {
+  std::vector<const Cursor*> cursors;
+  each([&](const Cursor& c) { cursors.push_back(&c); });
+  std::ranges::sort(cursors, {}, [](const Cursor* c) { return std::pair(c->generation->order, c->stream); });
   std::vector<port::OpenStream> out;
-  each([&](const Cursor& c) {
+  for (const Cursor* const cursor : cursors) {
+    const Cursor& c = *cursor;
     for (const Past& p : c.streams.past)
       out.push_back({p.record.stream, p.record.until, p.far, UINT64_MAX, p.record.receivers});
     // No receiver has a stream that was never sent, unless the disk is an old copy.
@@ -49,8 +53,7 @@ std::vector<port::OpenStream> CursorStreams::open() const {
       out.push_back({c.stream, 0, 0, 0, {}});
     else if (!c.receivers.empty() || (wants_far_ && c.far < c.settled))
       out.push_back({c.stream, c.settled, std::max(c.far, c.streams.far_own), assigned(c), c.receivers});
-  });
-  std::ranges::sort(out, {}, &port::OpenStream::stream);
+  }
   return out;
 }
 

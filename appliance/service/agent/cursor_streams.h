@@ -28,7 +28,7 @@ class CursorStreams {
     for (const auto& [id, c] : streams_)
       if (id == c->stream) visit(*c);
   }
-  /// Returns the streams with events that are, or may be, not settled.
+  /// Returns the streams with events that are, or may be, not settled, the oldest first.
   std::vector<port::OpenStream> open() const;
 
   /// Gives the cursor a new stream, which begins at its settled position.

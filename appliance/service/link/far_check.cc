@@ -1,6 +1,7 @@
 #include "service/link/far_check.h"
 
 #include <algorithm>
+#include <ranges>
 #include <span>
 #include <utility>
 
@@ -145,7 +146,8 @@ void FarCheck::conclude() {
   std::map<StreamId, link::FarWait> waits;
   if (!unclaimed.empty() && std::ranges::any_of(connections_, &Connection::answered)) waits = sender_.far_waits();
   std::map<link::SourceIndex, bool> awaited;
-  bool may_rest = !waits.empty();  // all events are spare copies, and have a receiver that owes them
+  std::map<uint64_t, StreamId> lost;  // oldest first, because each rotation of a log is a stream
+  bool may_rest = !waits.empty();     // all events are spare copies, and have a receiver that owes them
   for (auto& [stream, wait] : waits) {
     const auto it = unclaimed.find(stream);
     if (it == unclaimed.end()) continue;
@@ -153,8 +155,9 @@ void FarCheck::conclude() {
     for (const link::Range& r : it->second.positions.missing(0, UINT64_MAX)) wait.positions.remove(r.first, r.last);
     may_rest = may_rest && wait.positions.empty() && !awaited[wait.source];
     if (!awaited[wait.source]) spare_absent(wait);
-    if (!wait.positions.empty()) options_.lost(stream, wait);
+    if (!wait.positions.empty()) lost.emplace(wait.opened, stream);
   }
+  for (const StreamId stream : lost | std::views::values) options_.lost(stream, waits.at(stream));
   const Duration rest =
       options_.metered ? kSpareIntervalMax : kIntervalMax * static_cast<int>(1 + waits.size() / kStreamsPerInterval);
   interval_ = std::min(interval_, may_rest ? std::min(rest, kSpareIntervalMax) : kIntervalMax);

@@ -43,7 +43,7 @@ void Resender::lost(port::EventSource& source, StreamId stream, link::RangeSet p
       "events_lost_by_receiver",
       {{"upstream", target_}, {"route", source.route()}, {"stream", stream.value}, {"first", first}, {"last", end}});
   unread_.push_back(loop_.random().stream_id());
-  jobs_[unread_.back()] = {&source, stream, std::move(positions), first, end};
+  jobs_[unread_.back()] = {&source, stream, std::move(positions), first, end, loop_.now() + kTurnKept};
   unsettled_.insert(unread_.back());
   if (source.awaits_far()) awaited_.insert(unread_.back());
   ready_();
@@ -72,6 +72,11 @@ port::Pulled Resender::next(size_t bytes_max) {
     unread_.pop_front();
     Job& job = jobs_.at(id);
     auto batch = read(job, bytes_max);
+    // A rotation that has just been compressed cannot be read for a moment. Younger ones must not overtake it.
+    if (!batch && loop_.now() < job.keeps_turn_until) {
+      unread_.push_front(id);
+      break;
+    }
     if (!batch) {
       unread_.push_back(id);
       continue;

@@ -25,6 +25,7 @@ namespace ph::relay {
 class Resender final : public port::EventSource {
  public:
   static constexpr Duration kReadAgain = 1s;
+  static constexpr Duration kTurnKept = 15s;  // after the loss was found, by events that cannot be read yet
 
   /// Reports positions of a stream that need no far acknowledgement any more.
   using Reached = std::function<void(StreamId, link::Range)>;
@@ -66,6 +67,7 @@ class Resender final : public port::EventSource {
     link::RangeSet positions;  // without a far acknowledgement; gaps replace the others
     uint64_t next = 0;
     uint64_t end = 0;
+    Instant keeps_turn_until{};
   };
   std::optional<port::Batch> read(const Job& job, size_t bytes_max) const;
   std::vector<link::Range> release(Job& job, link::Range range);
