@@ -102,6 +102,31 @@ def test_rotations_during_a_stop_arrive_oldest_first(net, tmp_path, way):
     log.check(site.far)
 
 
+@pytest.mark.parametrize("restarts", [False, True])
+@pytest.mark.parametrize("way", ["create", "copytruncate", "create compress", "create compress delaycompress",
+                                 "copytruncate compress"])
+def test_rotations_that_a_relay_has_lost_are_resent_oldest_first(net, tmp_path, way, restarts):
+    site = Site(net, tmp_path)
+    relay = net.relay("relay", [site.far]).start()
+    site.node.tables["upstream"][0]["addresses"] = [relay.link]
+    log = Log(site.log, "app")
+    site.start()
+    for day in range(6):
+        if day:
+            logrotate(log.path, *way.split())
+        log.write(50, 100)
+        wait_until(lambda: site.node.total("delivered") == len(log.lines), 60, site.node.status)
+    holds_for(lambda: not alarms(site.node), 2)  # the agent closes the deleted files meanwhile
+    if restarts:
+        site.node.restart()
+    relay.kill()
+    shutil.rmtree(relay.data)
+    relay.start()
+    site.far.start()
+    log.check(site.far)
+    assert not alarms(site.node) and site.stat("tail_copied_bytes") == 0
+
+
 @pytest.mark.parametrize("directives", [["olddir old", "createolddir"],
                                         ["olddir old", "createolddir", "dateext", "dateformat -%Y%m%d-%s"],
                                         ["extension .log"]], ids=["olddir", "dateext", "extension"])

@@ -161,12 +161,23 @@ uint64_t LostFiles::bytes_max() const {
   return parts_.running ? kArchiveBytesRunning : kArchiveBytesAtStart;
 }
 
-/// Rotations of one log may begin with the same banner, and a short file has nothing else. So archives that another
-/// generation has are left out, and those made since the last run come first.
 bool LostFiles::resume(Generation& g, bool is_gone) {
   if (ArchivePlaceholders::is_placeholder(g)) return follow_placeholder(g);
-  if (!parts_.tails(g) || g.cursors.empty() || g.prefix.length() == 0 || g.open.pinned || !parts_.reader->can_pin(g))
-    return false;
+  return !g.open.pinned && parts_.reader->can_pin(g) && resume_in_any(g, is_gone);
+}
+
+/// An open deleted file would take the space that its rotation was meant to free. Its archive is on the disk anyway.
+bool LostFiles::keep_as_spare(Generation& g) {
+  PH_ASSERT(g.open.pinned, "the generation is draining");
+  if (!parts_.reader->can_pin_spare(g)) return false;
+  if (!g.in_archive()) return resume_in_any(g, false);
+  return static_cast<UnpackedFile&>(*g.open.file).packed().stat().value_or(port::FileStat{}).links > 0;
+}
+
+/// Rotations of one log may begin with the same banner, and a short file has nothing else. So archives that another
+/// generation has are left out, and those made since the last run come first.
+bool LostFiles::resume_in_any(Generation& g, bool is_gone) {
+  if (!parts_.tails(g) || g.cursors.empty() || g.prefix.length() == 0) return false;
   const auto resumes_in = [&](const std::string& directory) {
     std::vector<Archive> archives = index_.of(log_of(g), directory, true);
     std::ranges::stable_partition(archives, [&](const Archive& archive) {
@@ -183,7 +194,8 @@ bool LostFiles::resume(Generation& g, bool is_gone) {
 bool LostFiles::resume_in(Generation& g, const Archive& archive, bool is_gone) {
   const auto examined = examined_.find(state_of(archive));
   // If the file seems to come from the future, the clock was set back since, and its archive may look older than it.
-  const bool older = written_before(archive.stat, g.identity.birth_ns) &&
+  // The archive of a copy has the time of the original, which is older than the copy.
+  const bool older = (g.copy ? made_before : written_before)(archive.stat, g.identity.birth_ns) &&
                      g.identity.birth_ns <= in_file_time(parts_.loop.wall_now() + kServerClockAhead);
   if ((examined != examined_.end() && examined->second) || older) return false;
   const bool may_grow = written_within(archive, kCompressorGone);
@@ -227,6 +239,7 @@ void LostFiles::adopt(Generation& g, std::shared_ptr<port::File> file, const por
   g.tail.written_unseen = false;
   awaited_.erase(g.id);
   note_verified(g);
+  parts_.reader->close(g);
   parts_.table->move_to_nameless(g, stat);
   parts_.reader->adopt(g, std::move(file));
   parts_.retirement->drain(g);
@@ -386,7 +399,7 @@ bool LostFiles::settle(const Archive& archive) {
   }
   const Overlap overlap = overlap_of(archive, log, sibling, *file);
   if (overlap.whole) {
-    note_examined(archive, false);
+    note_examined(archive, overlap.ended && continue_truncated(*overlap.ended, archive, file));
     return true;
   }
   if (overlap.undecided || !parts_.table->admits(archive.stat.owner)) return false;
@@ -460,12 +473,22 @@ LostFiles::Overlap LostFiles::overlap_of(const Archive& archive, const LogName& 
     if (!known->windows_fit(file, size)) continue;
     outrun_.note_found(owner, known->id);
     if (size == known->size || (size < known->size && (known->truncated || *end != ArchiveEnd::whole)))
-      return {.whole = true};
+      return {.whole = true, .ended = parts_.table->find(known->id)};
     if (size < known->size || known->read_to_end) continue;
     const auto slowest = std::ranges::min_element(known->targets, {}, [](const auto& t) { return t.window.end; });
     out.bytes = std::max(out.bytes, slowest->window.end);
   }
   return out;
+}
+
+/// The copy of a small log can be compressed before the agent has seen it, and is still a spare copy of its lines.
+bool LostFiles::continue_truncated(Generation& g, const Archive& archive, const std::shared_ptr<UnpackedFile>& file) {
+  const port::FileStat stat = *file->stat();
+  if (!may_resend(g) || awaits_far(g) || !parts_.table->can_move(g, stat) || !parts_.reader->can_pin_spare(g))
+    return false;
+  parts_.table->move_to_copy(g, {archive.directory, archive.plain_name, g.group, g.category, {}}, stat);
+  adopt(g, file, stat);
+  return true;
 }
 
 Generation& LostFiles::begin_unseen(Place place, const Archive& archive, UnpackedFile& file, uint64_t start) {

@@ -39,6 +39,9 @@ class LostFiles {
   /// Continues a generation whose file is gone in its archive, as far as that is intact. Returns false if there is
   /// none, or no descriptor for it. If the archive is still being written, the generation waits for it without a file.
   bool resume(Generation& g) { return resume(g, true); }
+  /// Continues a deleted file that is read to its end in its archive, from which lines that a relay loses are resent.
+  /// Returns false if it has none, or if that is deleted too.
+  bool keep_as_spare(Generation& g);
   /// Returns true if an archive may have the content of the generation.
   bool has_archives(const Generation& g) {
     return parts_.tails(g) && !index_.of(log_of(g), g.directory, false).empty();
@@ -65,6 +68,7 @@ class LostFiles {
     bool whole = false;
     bool undecided = false;  // a generation that has lost its file may continue in it
     uint64_t bytes = 0;
+    Generation* ended = nullptr;  // has the whole of it, and is not forgotten yet
   };
 
   /// The last look at an archive that a compressor has not finished.
@@ -74,6 +78,7 @@ class LostFiles {
   };
 
   bool resume(Generation& g, bool is_gone);
+  bool resume_in_any(Generation& g, bool is_gone);
   bool resume_in(Generation& g, const Archive& archive, bool is_gone);
   bool follow_placeholder(const Generation& g);
   bool written_within(const Archive& archive, Duration time) const;
@@ -91,6 +96,7 @@ class LostFiles {
   bool settle(const Archive& archive);
   void examine_made_in_stop();
   Overlap overlap_of(const Archive& archive, const LogName& owner, bool sibling, UnpackedFile& file);
+  bool continue_truncated(Generation& g, const Archive& archive, const std::shared_ptr<UnpackedFile>& file);
   Generation& begin_unseen(Place place, const Archive& archive, UnpackedFile& file, uint64_t start);
   void note_examined(const Archive& archive, bool taken);
   void report_rest(const Archive& archive, UnpackedFile::End end, UnpackedFile& file);

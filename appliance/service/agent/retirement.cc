@@ -7,6 +7,7 @@
 #include "base/log.h"
 #include "service/agent/agent_source.h"
 #include "service/agent/ledger.h"
+#include "service/agent/lost_files.h"
 #include "service/agent/scan.h"
 #include "service/agent/tail_copier.h"
 #include "service/agent/tail_copy_files.h"
@@ -400,6 +401,7 @@ void Retirement::step_draining(Generation& g) {
     parts_.table->wake(g);
     return again();
   }
+  if (may_resend(g) && !awaits_far(g) && parts_.lost_files->keep_as_spare(g)) return again();
   removed(g);
 }
 

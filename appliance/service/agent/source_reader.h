@@ -82,7 +82,9 @@ class SourceReader {
   /// Keeps the descriptor open.
   void pin(Generation& g);
   size_t descriptors() const { return open_.size() + tailed_.size() + pinned_; }
-  bool can_pin(const Generation& g) const;
+  bool can_pin(const Generation& g) const { return pinned_ < pinned_max(g); }
+  /// Files with unsent lines come first, so spare copies get only half of the pinned descriptors.
+  bool can_pin_spare(const Generation& g) const { return pinned_ <= pinned_max(g) / 2; }
   /// Replaces the descriptor by one of a file without a name, and pins it.
   void adopt(Generation& g, std::shared_ptr<port::File> file);
   /// Open generations found at a place; for files that lost their name.
@@ -112,6 +114,7 @@ class SourceReader {
     Encoding encoding = Encoding::raw;  // of the file
   };
   Result<std::optional<Taken>> take(Cursor& c, port::File& file, size_t want, Outcome& outcome);
+  size_t pinned_max(const Generation& g) const;
   size_t open_max(bool tailed) const;
   Result<bool> verify_prefix(Generation& g, port::File& file, uint64_t size);
   Result<bool> stands_in_oversize(Cursor& c, port::File& file, Encoding encoding);

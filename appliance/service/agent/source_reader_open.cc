@@ -73,8 +73,8 @@ void SourceReader::pin(Generation& g) {
   ++pinned_;
 }
 
-bool SourceReader::can_pin(const Generation& g) const {
-  return pinned_ < std::max(kPinnedMax, parts_.tails(g) ? parts_.options.tail.descriptors_max : 0);
+size_t SourceReader::pinned_max(const Generation& g) const {
+  return std::max(kPinnedMax, parts_.tails(g) ? parts_.options.tail.descriptors_max : 0);
 }
 
 void SourceReader::adopt(Generation& g, std::shared_ptr<port::File> file) {
