@@ -193,8 +193,8 @@ constexpr AlarmKind kAlarmKinds[] = {
      "Raise cluster.store.quota on all cores, and restart them one at a time. On an appliance, use `posthouse system "
      "restart-node`."},
     {"events_damaged", Severity::error, "Events of a queue were damaged on disk, and did not reach their target.",
-     "Check the disk, and send the events again if their producer has them. Then run `posthouse alarms resolve "
-     "events_damaged`."},
+     "Check the disk. Events from another node are resent from its spare copies. Send the others again if their "
+     "producer has them. Then run `posthouse alarms resolve events_damaged`."},
     {"events_missing", Severity::critical,
      "An origin has sent events that have not arrived, wait at no node, and were dropped by no policy.",
      "Run `posthouse audit --path`, and look for a relay or receiver that has lost its disk or was restored. Send the "
@@ -253,9 +253,9 @@ constexpr AlarmKind kAlarmKinds[] = {
      "On the operator's machine, run `ssh admin@NODE pki request --renew | posthouse pki sign FLEET/authority | ssh "
      "admin@NODE pki install`. The new certificate lasts as long as that authority."},
     {"gap_received", Severity::error,
-     "A sender has reported that events were damaged on its disk. They will not arrive.",
-     "Check the disk of the sender that the log line gap_received names. Then run `posthouse alarms resolve "
-     "gap_received`."},
+     "A sender has reported that events were damaged on its disk. They arrive only if an earlier node resends them.",
+     "Check the disk of the sender that the log line gap_received names. `posthouse audit --path` shows whether events "
+     "are missing. Then run `posthouse alarms resolve gap_received`."},
     {"gateway_differs", Severity::warning,
      "A gateway differs from its desired state, and no rollout is on its way to change that.",
      "`posthouse fleet show NAME` lists each difference with its remedy."},
