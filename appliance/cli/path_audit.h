@@ -5,6 +5,9 @@
 
 namespace ph::cli {
 
+/// The exit code of both audits if they can prove neither arrival nor loss.
+inline constexpr int kAnswerUnknown = 3;
+
 /// Adds --path and its options to the command. Returns a function that runs the path audit and returns the exit code,
 /// or nullopt without --path.
 std::function<std::optional<int>(const NodeOptions& node)> add_path_audit(CLI::App& audit);

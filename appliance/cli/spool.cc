@@ -19,6 +19,7 @@
 #include "io/random_seed.h"
 #include "io/stopped_store.h"
 #include "service/admin/audit.h"
+#include "service/admin/audit_findings.h"
 #include "service/admin/spool_text.h"
 #include "store/spool/spool_check.h"
 #include "store/spool/spool_rescue.h"
@@ -138,7 +139,8 @@ int audit(const NodeOptions& o) {
     print_json(admin::to_json(*audited));
   else
     print_text(admin::to_text(*audited));
-  return audited->sound() ? kDone : kFailed;
+  if (!audited->sound() || admin::has_unresolved_loss(audited->findings)) return kFailed;
+  return audited->complete() ? kDone : kAnswerUnknown;
 }
 
 }  // namespace
@@ -176,9 +178,9 @@ void add_spool_verbs(CLI::App& app, int& code) {
 
   CLI::App* audited = app.add_subcommand("audit", "check the sums of this node, and list the data that it has lost");
   audited->footer(
-      "Exit: 0 the sums agree, even if losses are listed; 1 they differ, or no node answers; 2 invalid arguments or "
-      "configuration.\nWith --path, 1 means that events are missing, or that --origin and --category match nothing; "
-      "3 means that the answer is unknown.");
+      "Exit: 0 every event is accounted for; 1 the sums differ, a loss is not resolved, or no node answers; 2 invalid "
+      "arguments or configuration; 3 data is outside the sums.\nWith --path: 0 complete or on the way; 1 events are "
+      "missing, or --origin and --category match nothing; 3 stale or unknown.");
   auto a = std::make_shared<NodeOptions>();
   add_node_options(*audited, *a);
   audited->callback([a, &code, of_path = add_path_audit(*audited)] {

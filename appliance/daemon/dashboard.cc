@@ -169,6 +169,11 @@ dashboard::Overview::Parts Dashboard::overview_parts() {
               [this](const std::string& name) {
                 const fleet::Row* const row = parts_.assembly.storage().gateways().find(name);
                 return !row || row->rate_is_current(parts_.ports.loop.now());
+              },
+          .verdict_of =
+              [this](const std::string& name) {
+                const fleet::Row* const row = parts_.assembly.storage().gateways().find(name);
+                return row && row->record.verdict ? row->record.verdict->state : std::string_view();
               }};
 }
 
@@ -183,6 +188,9 @@ void Dashboard::summarize(std::function<void(std::string)> done) {
     node::Storage& storage = parts_.assembly.storage();
     std::vector<link::Report> reports = storage.reports().list(parts_.ports.loop.now());
     std::erase_if(reports, [&](const link::Report& r) { return r.hops > 0 && is_retired(storage.gateways(), r.name); });
+    for (link::Report& report : reports)
+      if (const fleet::Row* const row = storage.gateways().find(report.name); row && report.hops > 1)
+        report.down = report.down || row->cut_off;
     done(dashboard::encode_summary(std::move(facts), clients, reports));
   };
   if (!inspector()) return finish({});

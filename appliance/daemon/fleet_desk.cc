@@ -12,6 +12,7 @@
 #include "service/fleet/desk.h"
 #include "service/fleet/enrolment_api.h"
 #include "service/fleet/identity_desk.h"
+#include "service/tally/path_audit.h"
 
 namespace ph {
 namespace {
@@ -32,6 +33,12 @@ FleetDesk::FleetDesk(const FleetParts& parts, fleet::KeptReceipts& receipts)
                              [this] { return parts_.update_files(); }, host::reseal_for})) {
   desk_->records().add_check([this](const fleet::Row& row, std::vector<fleet::Difference>& to) {
     identities_->add_differences(row.name(), to);
+  });
+  desk_->records().find_verdicts([this](const NodeId& origin) -> std::optional<fleet::Verdict> {
+    tally::PathAudit* const audit = parts_.assembly.events().audit();
+    const std::optional<tally::Row> row = audit ? audit->auditor().verdict_of(origin.bytes()) : std::nullopt;
+    if (!row) return std::nullopt;
+    return fleet::Verdict{name_of(row->state), row->intact, row->reason, row->on_the_way, row->missing};
   });
   // A gateway that only takes commands sends no events either, but has a grant.
   desk_->records().find_datacenters([this](const std::string& name) {

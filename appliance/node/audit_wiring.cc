@@ -37,6 +37,25 @@ tally::TargetsOf audited_targets(const settings::Settings& settings, const route
   };
 }
 
+/// The registry also has the contacts of the other members of a cluster, but only one node for each name.
+tally::SignOf signs_of_life(const link::Reports& reports, const fleet::Registry& gateways) {
+  return [&reports, &gateways](ByteView node, const std::string& name) {
+    tally::Sign out;
+    const auto add = [&out](const link::Report& report, Instant at) {
+      out.down = report.down && (out.down || out.at == Instant::min());
+      out.at = std::max(out.at, at);
+      out.heartbeat = std::max(out.heartbeat, link::heartbeat_of(report.heartbeat_ms));
+    };
+    const NodeId id = NodeId::from_bytes(node).value_or(NodeId());
+    if (const auto [report, made] = reports.find(id); report) add(*report, made);
+    const auto row = gateways.rows().find(name);
+    if (row == gateways.rows().end()) return out;
+    out.retired = row->second.forgotten || row->second.record.revoked;
+    if (row->second.report.origin == id && !row->second.forgotten) add(row->second.report, row->second.contact);
+    return out;
+  };
+}
+
 Result<> connect_removed_routes(const settings::Settings& settings, const std::vector<spool::Orphan>& orphans,
                                 port::KeyedStore& store, tally::Books& books) {
   using Kind = tally::Book::Kind;
@@ -77,6 +96,7 @@ void count_filtered(tally::Books& books, const std::string& route, ByteView orig
 void connect_book(tally::Book& book, spool::ParkingSource& source, const spool::SegmentLog& log,
                   const spool::LogSourceOptions& options) {
   book.source.queued = [&source] { return source.counters().queued; };
+  book.source.parks = [&source] { return !source.queues().all().empty(); };
   const auto has_left = [&source, awaited = options.first_awaited](uint64_t end) {
     // The source sends events again whose far acknowledgement it awaits.
     return source.queues().all().empty() && std::ranges::all_of(source.open_streams(), [&](const port::OpenStream& s) {

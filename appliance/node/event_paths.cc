@@ -163,7 +163,9 @@ Result<> EventPaths::open_audit() {
                                             .links = std::move(links),
                                             .sources = sources(),
                                             .targets_of = audited_targets(settings_, routes_),
-                                            .run = static_cast<uint32_t>(incarnation_)}));
+                                            .run = static_cast<uint32_t>(incarnation_),
+                                            .sign_of = signs_of_life(storage_.reports(), storage_.gateways()),
+                                            .dead_letters = [this] { return storage_.dead_letters().letters(); }}));
   for (relay::Upstream* link : targets_->links()) link->use_tallies(audit_->outbox(link->name()));
   return {};
 }

@@ -14,7 +14,7 @@ def audit(nodes):
     report = json.loads(done.stdout)
     assert report["missing"] == sum(row["missing"] for row in report["data"]), report
     # The previous release has no exit code for "unknown".
-    unknown = report["state"] == "unknown" and OLD not in nodes[0].command("--version").stdout
+    unknown = report["state"] in ("unknown", "stale") and OLD not in nodes[0].command("--version").stdout
     assert done.returncode == (1 if report["missing"] else 3 if unknown else 0), done
     return report
 

@@ -2,6 +2,7 @@
 import shutil
 
 from harness.deployment_audit import audit
+from harness.node import UnixConnection
 from harness.waiting import wait_until
 from harness.writers import append
 
@@ -25,6 +26,22 @@ def wipe(node):
     for name in ("data", "events"):
         shutil.rmtree(node.folder / name, ignore_errors=True)
     node.start()
+
+
+def lose(edge, relay, dc, count):
+    dc.stop()
+    deliver(edge, count)
+    delete_spare_copies(edge)
+    wipe(relay)
+    dc.start()
+
+
+def metrics(node):
+    connection = UnixConnection(node.tables["api"]["socket"], 30)
+    connection.request("GET", "/metrics")
+    text = connection.getresponse().read().decode()
+    connection.close()
+    return text
 
 
 def has_row(receivers, **fields):

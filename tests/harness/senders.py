@@ -39,7 +39,9 @@ def stored(node, category, count):
 
 def check_audit(node):
     done = node.command("audit", "--json", "-c", str(node.config_path))
-    assert done.returncode == 0 and {row["difference"] for row in json.loads(done.stdout)["inputs"]} == {0}, done
+    report = json.loads(done.stdout)
+    assert report["sound"] and {row["difference"] for row in report["inputs"]} == {0}, done
+    assert (done.returncode == 0) == report["complete"], done
 
 
 def reload(node):

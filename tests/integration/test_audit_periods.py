@@ -8,7 +8,7 @@ from harness import readers
 from harness.appending import alarms, wait_total
 from harness.deployment_audit import audit
 from harness.http_hook import Hook
-from harness.path_audit import delete_spare_copies, deliver, has_row, wipe
+from harness.path_audit import delete_spare_copies, deliver, has_row, lose, wipe
 from harness.reloads import changed, reload
 from harness.waiting import holds_for, wait_until
 from harness.writers import append
@@ -27,14 +27,6 @@ def path(net, **keys):
     deliver(edge, 100)
     has_row([dc], state="complete", taken=100)
     return edge, relay, dc
-
-
-def lose(edge, relay, dc, count):
-    dc.stop()
-    deliver(edge, count)
-    delete_spare_copies(edge)
-    wipe(relay)
-    dc.start()
 
 
 def test_duplicates_hide_no_later_loss(net):
@@ -135,23 +127,6 @@ def test_an_operator_closes_a_period_as_unverified(net, change, request):
     if change != "new disk":
         lose(edge, relay, dc, 7)
         has_row([dc], state="missing", missing=7, unverified=100)
-
-
-def test_a_silent_origin_has_the_time_of_its_last_comparison(net):
-    dc = net.receiver("dc")
-    edge = net.edge("edge", [dc])
-    net.start()
-
-    def overtake():
-        deliver(edge, 1)
-        edge.freeze(mid_flight=True)
-        rows = audit([dc])["data"]
-        if rows and rows[0]["compared_at"] and "after the last tally" in rows[0]["reason"]:
-            return rows[0]
-        edge.thaw()
-    row = wait_until(overtake, 60, step=0.3)
-    edge.kill(mid_flight=True)
-    assert row["taken"] == row["arrived"] and row["compared_at"] in row["reason"]
 
 
 def test_the_interval_of_a_loss_selects_the_events_in_another_datacenter(net):

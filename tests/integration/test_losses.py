@@ -46,6 +46,7 @@ def check_lasts_until_resolved(node, code, amount):
     assert alarms(node)[code].startswith(amount)
     text = audited(node)
     assert f"ALARM {code} " in text and amount in text and ACCOUNTED not in text and "audit --path" in text
+    assert node.command("audit", "-c", str(node.config_path)).returncode == 1
     audit = node.request("GET", "/audit").document
     assert audit["sound"] and not audit["complete"]
     check_alert(node, "PosthouseDataLost", code)
@@ -145,6 +146,7 @@ def test_an_orphaned_queue_is_in_the_audit_until_it_has_a_route(net):
     net.start()
     text = audited(node)
     assert "ALARM spool_orphaned spool all" in text and ACCOUNTED not in text
+    assert node.command("audit", "-c", str(node.config_path)).returncode == 3
     check_alert(node, "PosthouseEventsOrphaned", "spool_orphaned")
     for code, reason in (("spool_orphaned", "ends with its cause"), ("nonsense", "no alarm has the code")):
         done = resolve(node, code)

@@ -10,8 +10,7 @@ from harness import readers
 from harness.appending import alarms
 from harness.cluster_admin import add_receivers
 from harness.deployment_audit import audit
-from harness.node import UnixConnection
-from harness.path_audit import delete_spare_copies, deliver, has_row, wipe
+from harness.path_audit import delete_spare_copies, deliver, has_row, metrics, wipe
 from harness.relayed import wait_rows
 from harness.reloads import changed, reload
 from harness.pki import Pki
@@ -21,14 +20,6 @@ from harness.writers import append
 
 def run(node, *words):
     return node.command(*words, "-c", str(node.config_path))
-
-
-def metrics(node):
-    connection = UnixConnection(node.tables["api"]["socket"], 30)
-    connection.request("GET", "/metrics")
-    text = connection.getresponse().read().decode()
-    connection.close()
-    return text
 
 
 def test_the_events_of_a_wiped_relay_are_missing_until_an_operator_resolves_them(net):

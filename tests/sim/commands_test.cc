@@ -9,6 +9,7 @@
 #include "node/assembly.h"
 #include "sim/mqtt_client.h"
 #include "sim/node.h"
+#include "sim/seeds.h"
 
 namespace ph::sim {
 namespace {
@@ -136,6 +137,40 @@ TEST(Commands, they_wait_for_an_hour_but_the_last_retained_one_stays) {
   path.world.run_for(1min);
   EXPECT_THAT(path.received(), testing::ElementsAre("3", "4"));
   EXPECT_EQ(path.nodes[0].mqtt().dropped_expired.get(), 3U);
+}
+
+/// Lifetimes end during crashes and cuts, while commands or their acknowledgements are in flight.
+TEST(Commands, none_that_has_run_is_reported_as_expired) {
+  uint64_t expired = 0;
+  for_each_seed(kSimCommand, seed_range(number_from("PH_SIM_SEEDS", 20)), [&](uint64_t seed) {
+    CommandPath path(seed);
+    Random& random = path.world.random();
+    MqttClient outcomes{
+        path.world, path.fabric, {.name = "outcomes", .filter = "$SYS/commands/#"}, [] { return "dc"; }};
+    outcomes.start();
+    path.world.run_for(5s);
+    for (int n = 0; n < 60; ++n) {
+      const std::string token = std::to_string(n);
+      path.application.publish({.topic = "to/shop/door",
+                                .token = token,
+                                .expiry = static_cast<uint32_t>(1 + random.below(12)),
+                                .correlation = token});
+      path.world.run_for(static_cast<int>(random.below(30)) * 1ms);
+      if (n % 4 != 3) continue;
+      const std::string from = random.chance(0.5) ? "shop" : "relay";
+      random.chance(0.5) ? path.strike(3) : path.fabric.cut(from, from == "shop" ? "relay" : "dc");
+      path.world.run_for(path.world.between(1s, 20s));
+      path.fabric.heal_all();
+      path.world.run_for(path.world.between(1s, 20s));
+    }
+    path.settle();
+    for (const Receipt& outcome : outcomes.history().received) {
+      if (!outcome.token.contains(R"("outcome":"expired")")) continue;
+      ++expired;
+      EXPECT_THAT(path.received(), testing::Not(testing::Contains(outcome.correlation))) << outcome.token;
+    }
+  });
+  EXPECT_GT(expired, 0U);
 }
 
 TEST(Commands, one_without_a_subscriber_delays_no_other) {

@@ -5,7 +5,10 @@
 #include <algorithm>
 #include <iterator>
 
+#include "base/hash.h"
+#include "node/alarm_rules.h"
 #include "node/assembly.h"
+#include "service/link/upstream.h"
 #include "service/tally/path_audit.h"
 
 namespace ph::sim {
@@ -13,10 +16,34 @@ namespace {
 
 constexpr int kTallySecondsMax = 180;
 constexpr int kAgreementsNeeded = 3;
+constexpr Duration kCompleteAgeMax = 4min;  // a heartbeat, and the waits of four links
+constexpr double kQuestionsASecond = 0.4;
 
 tally::Auditor* auditor_of(const StageHost& host) {
   node::Assembly* const assembly = host.exists && host.node->up() ? &host.node->assembly() : nullptr;
   return assembly && assembly->events().audit() ? &assembly->events().audit()->auditor() : nullptr;
+}
+
+/// The daemon does this for a real node. The reports are the signs of life of the audit.
+void report(Stage& stage, size_t host) {
+  node::Assembly& assembly = stage.hosts[host].node->assembly();
+  if (assembly.events().changing()) return;
+  link::Reports& reports = assembly.storage().reports();
+  const Instant now = stage.world.now();
+  reports.set_own({.origin = assembly.storage().id(),
+                   .name = assembly.settings()->node.name,
+                   .serial = mix_bits(static_cast<uint64_t>(now.time_since_epoch().count()) + host) | 1,
+                   .state = link::NodeState{}},
+                  now);
+  reports.expire(now);
+  relay::send_reports(reports, assembly.events().targets().links());
+}
+
+/// Returns the first machine of the group that runs.
+const StageHost* asked_host(const Stage& stage, size_t group) {
+  for (const size_t host : stage.plan.hosts_of(group))
+    if (auditor_of(stage.hosts[host])) return &stage.hosts[host];
+  return nullptr;
 }
 
 Flow flow_of(size_t group, const tally::Row& row) {
@@ -53,12 +80,25 @@ std::string describe_row(const tally::Row& row, const FlowCounts& counts) {
 AuditCheck::AuditCheck(DeploymentRun& run) : run_(run), stage_(run.stage()) {
   run.each_second.emplace_back([this](DeploymentRun& which) {
     // A question changes the state of a node, so the twin run of Accident::resume needs the same questions.
-    for (const StageHost& host : which.stage().hosts) auditor_of(host);
+    Stage& stage = which.stage();
+    const auto second = static_cast<uint64_t>((stage.world.now() - Instant{}) / 1s);
+    for (size_t host = 0; host < stage.hosts.size(); ++host)
+      if (auditor_of(stage.hosts[host]) && (second + host) % (link::kReportInterval / 1s) == 0) report(stage, host);
     if (&which == &run_) watch();
+    // The generator of the world is left alone, so that the questions change no accident.
+    Random moments(mix_bits(second + stage.ledger.events().size()));
+    if (moments.chance(kQuestionsASecond))
+      stage.world.after(static_cast<int64_t>(moments.below(1000)) * 1ms, nullptr, [this, &stage] {
+        const Rows rows = rows_of(stage);
+        if (&stage == &stage_) judge(rows);
+      });
   });
 }
 
 void AuditCheck::watch() {
+  acknowledged_.resize(stage_.ledger.events().size(), kNever);
+  for (size_t n = 0; n < acknowledged_.size(); ++n)
+    if (stage_.ledger.events()[n].acknowledged) acknowledged_[n] = std::min(acknowledged_[n], stage_.world.now());
   for (size_t host = 0; host < stage_.hosts.size(); ++host) {
     const tally::Auditor* const auditor = auditor_of(stage_.hosts[host]);
     if (!auditor) continue;
@@ -69,13 +109,84 @@ void AuditCheck::watch() {
   }
 }
 
-AuditCheck::Rows AuditCheck::rows() const {
+void AuditCheck::judge(const Rows& rows) {
+  for (const auto& [flow, row] : rows) {
+    ++asked_["audit answers " + std::string(name_of(row.state))];
+    if (row.state == tally::State::complete) judge_complete(flow, row);
+    if (row.missing > 0) missing_most_[flow] = std::max(missing_most_[flow], row.missing);
+  }
+  judge_alarms();
+}
+
+/// An origin that loses its disk forgets the events beyond its last tally, and no node has heard of them.
+void AuditCheck::judge_complete(const Flow& flow, const tally::Row& row) {
+  const Duration age = stage_.world.wall() + asked_host(stage_, flow.destination)->clock_offset -
+                       from_unix_ms(static_cast<int64_t>(row.until_ms));
+  const auto fault = [&](const std::string& what) {
+    run_.complain(fmt::format("audit: at {} ms, {} of {} is complete up to {} ms ago at {}, but {}",
+                              (stage_.world.now() - Instant{}) / 1ms, flow.category, row.origin, age / 1ms,
+                              stage_.plan.groups[flow.destination].name, what));
+  };
+  if (age > kCompleteAgeMax) return fault("that is not recent");
+  const DeliveryLedger& ledger = stage_.ledger;
+  for (size_t d = 0; d < stage_.plan.destinations.size(); ++d) {
+    const Destination& to = stage_.plan.destinations[d];
+    if (to.group != flow.destination || to.kind == TargetKind::subscriber) continue;  // it may read much later
+    const EventCopies arrived = ledger.arrived_at(d);
+    uint64_t absent = 0, reported = row.resolved + row.elsewhere;
+    for (const tally::Row::Drop& drop : row.drops) reported += drop.policy == "filter" ? 0 : drop.events;
+    for (size_t n = 0; n < acknowledged_.size(); ++n) {
+      const LedgerEvent& event = ledger.events()[n];
+      if (event.noise || ledger.origin_of(event) != flow.origin || name_of(event.input) != flow.category) continue;
+      if (arrived.contains(n)) reported += arrived.at(n) - 1;
+      const bool forgotten = event.excuses.contains(d) && event.excuses.at(d).contains(Excuse::origin_disk);
+      if (!arrived.contains(n) && !forgotten && acknowledged_[n] < stage_.world.now() - age) ++absent;
+    }
+    if (absent > reported) fault(fmt::format("{} earlier events are not in {}", absent - reported, name_of(to.kind)));
+  }
+}
+
+void AuditCheck::judge_alarms() {
+  for (size_t host = 0; host < stage_.hosts.size(); ++host) {
+    if (!auditor_of(stage_.hosts[host])) continue;
+    for (const admin::Alarm& alarm : stage_.hosts[host].node->alarms({})) {
+      ++asked_["alarms " + alarm.code];
+      if (!has_cause(host, alarm.code))
+        run_.complain(fmt::format("alarm without a cause at {} ms on {}: {} {}: {}",
+                                  (stage_.world.now() - Instant{}) / 1ms, stage_.plan.hosts[host].name, alarm.code,
+                                  alarm.about, alarm.text));
+    }
+  }
+}
+
+/// An alarm that is not listed here has no cause in any deployment.
+bool AuditCheck::has_cause(size_t host, std::string_view code) const {
+  const Deployment& plan = stage_.plan;
+  const auto happened = [this](std::string_view action) { return stage_.history.contains(action); };
+  const bool struck = plan.accident != Accident::none &&
+                      happened(plan.accident == Accident::resume ? "resumes" : name_of(plan.accident) + " of ");
+  const bool outage = struck || happened(" is stopped") || happened(" is killed") || happened(" loses power") ||
+                      happened(" targets") || happened(" is reloaded") || happened("deny all");
+  const std::map<std::string_view, bool> causes = {
+      {"events_missing", struck},
+      {"events_unconfirmed", struck || std::ranges::any_of(stage_.hosts, &StageHost::clock_went_back)},
+      {"node_id_twice", struck && plan.accident == Accident::clone},
+      {"receiver_unreachable", outage},
+      {"route_stalled", outage},
+      {"stream_renewed", struck},
+      {"upstream_refuses", outage && !plan.group_of(host).targets.empty()},
+      {"upstream_strict_waits", outage && plan.group_of(host).strict},
+      {"upstream_unreachable", outage}};
+  return causes.contains(code) && causes.at(code);
+}
+
+AuditCheck::Rows AuditCheck::rows_of(Stage& stage) {
   Rows out;
-  for (size_t group = 0; group < stage_.plan.groups.size(); ++group) {
+  for (size_t group = 0; group < stage.plan.groups.size(); ++group) {
     tally::Auditor* first = nullptr;
     std::vector<tally::View> others;
-    for (const size_t host : stage_.plan.hosts_of(group)) {
-      tally::Auditor* const auditor = auditor_of(stage_.hosts[host]);
+    for (const size_t host : stage.plan.hosts_of(group)) {
+      tally::Auditor* const auditor = auditor_of(stage.hosts[host]);
       if (auditor && first) std::ranges::move(auditor->views(), std::back_inserter(others));
       if (!first) first = auditor;
     }
@@ -137,6 +248,10 @@ std::vector<std::string> AuditCheck::faults(std::map<std::string, uint64_t>& tot
         std::max(row.missing, !may_recover && missing_most_.contains(flow) ? missing_most_.at(flow) : 0);
     const uint64_t maybe_taken = counts.produced - counts.acknowledged;
     if (alarmed > destroyed) fault("false alarm of " + std::to_string(alarmed));
+    // The last machine with the id of a stale origin is gone, or a relay with events of it.
+    const bool stale = row.state == tally::State::stale && !row.retired;
+    if (stale && !may_be_open(flow)) fault("stale");
+    if (row.state == tally::State::unknown && !row.retired) ++totals[kUnknownRows];
     const bool open = row.state == tally::State::unknown || row.on_the_way + row.unknown + row.elsewhere > 0;
     if (open && !may_be_open(flow)) fault("no answer");
     // An origin that loses its disk forgets the events beyond its last tally.
@@ -183,7 +298,10 @@ void AuditCheck::finish(std::map<std::string, uint64_t>& totals) {
     run_.send_more();
     settle();
   }
+  const uint64_t unknown = totals[kUnknownRows] + before[kUnknownRows];
   for (std::string& line : found.empty() ? faults(totals) : found) run_.complain(std::move(line));
+  totals[kUnknownRows] = unknown;
+  for (const auto& [what, count] : asked_) totals[what] += count;
 }
 
 }  // namespace ph::sim

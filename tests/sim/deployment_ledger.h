@@ -94,6 +94,8 @@ class DeliveryLedger {
 
   size_t ids() const { return event_of_id_.size(); }
   const std::vector<LedgerEvent>& events() const { return events_; }
+  NodeId origin_of(const LedgerEvent& event) const { return lives_[event.life].id; }
+  EventCopies arrived_at(size_t destination) const { return find_events(read_(destination), mark_); }
   std::map<Flow, FlowCounts> counts() const;
   /// Returns the acknowledged events that a destination lacks without an excuse.
   std::vector<size_t> lost_at(size_t destination) const;

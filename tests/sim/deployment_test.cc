@@ -87,6 +87,24 @@ TEST(Deployments, an_edge_that_resumes_from_an_old_snapshot_fails_at_once) {
   run_resumed_edges(seed_range(number_from("PH_SIM_SEEDS", 20), 41), true);
 }
 
+/// The sample has few breaks of the counts that the audit compares.
+TEST(Deployments, the_audit_misses_no_event_across_a_break) {
+  const auto receives = [](const Deployment& plan) { return plan.group_of(plan.victim).next.empty(); };
+  const std::function<bool(const Deployment&)> breaks[] = {
+      [](const Deployment& plan) { return plan.wrong_clocks && plan.hosts_of(plan.groups.size() - 1).size() > 1; },
+      [](const Deployment& plan) { return plan.accident == Accident::rollback_data && plan.victim == 0; },
+      [](const Deployment& plan) { return plan.accident == Accident::rollback && plan.victim == 0; },
+      [](const Deployment& plan) { return plan.accident == Accident::clone && plan.victim == 0; },
+      [&](const Deployment& plan) { return plan.accident == Accident::clone && receives(plan); }};
+  std::map<std::string, uint64_t> totals;
+  for_each_seed(kDeploymentCommand, seed_range(number_from("PH_SIM_SEEDS", kSampleSeeds)), [&](uint64_t seed) {
+    Deployment plan;
+    for (uint64_t n = seed << 16; plan.groups.size() < 2 || !breaks[seed % std::size(breaks)](plan); ++n)
+      plan = deployment_of(n);
+    run_seed(seed, plan, totals);
+  });
+}
+
 /// Cases that are too rare for the sample. A change of the generator gives these seeds other deployments.
 /// They run without sites, whose clients would change the times of the operator's actions.
 TEST(Deployments, seeds_that_once_failed) {
@@ -153,6 +171,7 @@ TEST(Deployments, seeds_with_sites_that_once_failed) {
       21001384,  // a clone settles the positions that its original has sent to other receivers
       22001414,  // a second path brings lost events after the clock of their origin was set back
       22005764,  // an origin counts events twice whose route was renamed, and its receiver is wiped
+      22006949, 23003620, 23009066, 24004814, 24008638,
       22007529,  // the first watermark of a clone follows a surplus of its original
       23008815,  // a relay is lost with retained values, while the link to the other one stays open
   };

@@ -47,6 +47,7 @@ TYPES = {
     "NodeHistory": "GET /dashboard/history",
     "NodeRevision": "GET /configs/nodes nodes",
     "NodeSummary": "GET /dashboard/overview nodes",
+    "OriginVerdict": "GET /audit/path origins",
     "Overview": "GET /dashboard/overview",
     "PageMeta": "GET /clients meta",
     "PathAuditReport": "GET /audit/path",

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -26,6 +27,15 @@ struct Difference {
   Instant due_since{};  // when it last was Lasts::no
 };
 
+/// The result of the path audit for all events of a gateway (core/tally/verdict.h).
+struct Verdict {
+  std::string_view state;
+  bool intact = true;
+  std::string reason;
+  uint64_t on_the_way = 0;
+  uint64_t missing = 0;
+};
+
 struct GatewayRecord {
   bool enrolled = false;
   bool revoked = false;
@@ -36,6 +46,7 @@ struct GatewayRecord {
   bool failed = false;
   std::string detail;
   std::vector<Difference> differences;
+  std::optional<Verdict> verdict{};  // nullopt: none of its events ends here
 
   bool differs() const { return std::ranges::count(differences, Difference::Lasts::now, &Difference::lasts) > 0; }
 };

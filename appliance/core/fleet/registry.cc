@@ -31,7 +31,7 @@ Duration away_after(const Gateway& gateway) {
 
 State Row::state(Instant now) const {
   if (silent) return State::silent;
-  return report.down || now - contact > away_after(*this) ? State::away : State::online;
+  return report.down || (cut_off && !via.empty()) || now - contact > away_after(*this) ? State::away : State::online;
 }
 
 bool Row::rate_is_current(Instant now) const {
@@ -192,6 +192,22 @@ std::vector<std::string> Registry::forget(ByteView mask, Instant now) {
   return out;
 }
 
+/// A gateway with two relays reports through both, but its row names only one. So the relays in its report count, too.
+bool Registry::is_cut_off(const Row& row, Instant now) const {
+  const Row* const via = row.via.empty() ? nullptr : find(row.via);
+  if (!via) return false;
+  bool sends_to_via = false, any_online = false, any_away = false;
+  for (const link::RouteReport& route : row.report.routes)
+    for (const auto& receiver : route.receivers) {
+      const Row* const relay = find(receiver.node);
+      if (!relay || relay == &row) continue;
+      sends_to_via = sends_to_via || relay == via;
+      (relay->report.down || now - relay->contact > away_after(*relay) ? any_away : any_online) = true;
+    }
+  if (via->report.down || now - via->contact > away_after(*via)) return !(sends_to_via && any_online);
+  return any_away && !any_online;
+}
+
 void Registry::sweep(Instant now) {
   if (!started_) started_ = now;
   const bool crowded = rows_.size() * 10 >= size_t{options_.gateways_max} * 9;
@@ -204,6 +220,7 @@ void Registry::sweep(Instant now) {
       it = rows_.erase(it);
       continue;
     }
+    row.cut_off = is_cut_off(row, now);
     // A shorter `silent_after` needs a moment to reach the gateway, which keeps its earlier heartbeat until then.
     const bool agreed = !row.report.down && age <= link::extra_silence(row.report) + 2 * link::kReportInterval;
     const bool overdue =

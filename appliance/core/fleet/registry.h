@@ -19,7 +19,7 @@ namespace ph::fleet {
 
 enum class State : uint8_t {
   online,
-  away,    // its link has ended, or its reports are late
+  away,    // its link or that of its relay has ended, or its reports are late
   silent,  // watched, and without contact for longer than its table permits
 };
 
@@ -30,6 +30,7 @@ struct Row : Gateway {
   Instant shared_until = Instant::min();   // until then, two nodes count as using this name
   Instant refused_until = Instant::min();  // until then, this relay counts as passing on reports without the right
 
+  bool cut_off = false;                // its relays are away
   bool first_hand = false;             // the contact is from a link of this node, not from another node of its cluster
   uint64_t change = 0;                 // Registry::changes() after the last one of this row
   std::optional<Instant> stored;       // the contact on disk; nullopt: the disk lacks more than a contact
@@ -86,8 +87,8 @@ class Registry {
   /// Forgets the gateways that match, until their next contact. Returns their names.
   std::vector<std::string> forget(ByteView mask, Instant now);
 
-  /// Decides which gateways are silent, and deletes old rows. Call it once a second. The time before the first call
-  /// makes no gateway silent, because this node could not hear it.
+  /// Decides which gateways are silent or cut off, and deletes old rows. Call it once a second. The time before the
+  /// first call makes no gateway silent, because this node could not hear it.
   void sweep(Instant now);
 
   struct Unstored {
@@ -113,6 +114,7 @@ class Registry {
  private:
   Row* row_for(const std::string& name, Instant now);
   void replace(Row& row, Gateway gateway, bool first_hand, Instant now);
+  bool is_cut_off(const Row& row, Instant now) const;
   void set_down(Row& row, bool down);
   void set_state_topic(Row& row, StateTopic state);
 

@@ -15,8 +15,8 @@
 namespace ph::fleet {
 namespace {
 
-constexpr std::array kByUrgency = {Trouble::silent, Trouble::away,   Trouble::differs,
-                                   Trouble::alarm,  Trouble::behind, Trouble::certificate};
+constexpr std::array kByUrgency = {Trouble::missing, Trouble::silent, Trouble::away,   Trouble::unknown,
+                                   Trouble::differs, Trouble::alarm,  Trouble::behind, Trouble::certificate};
 
 bool is_selected(const Row& row, const Selection& s, Now now) {
   if (row.forgotten || (s.state && row.state(now.instant) != *s.state)) return false;
@@ -64,6 +64,8 @@ std::string_view version_of(const Row& row) {
 bool has_trouble(const Row& row, Trouble trouble, Now now) {
   if (row.record.revoked || trouble == Trouble::revoked) return row.record.revoked && trouble == Trouble::revoked;
   if (trouble == Trouble::differs) return row.record.differs();
+  if (trouble == Trouble::missing || trouble == Trouble::unknown)
+    return row.record.verdict && row.record.verdict->state == (trouble == Trouble::missing ? "missing" : "unknown");
   const State present = row.state(now.instant);
   if (trouble == Trouble::silent) return present == State::silent;
   if (trouble == Trouble::away) return present == State::away;
@@ -80,6 +82,8 @@ void Group::add(const Row& row, Now now) {
   revoked += row.record.revoked ? 1 : 0;
   if (row.record.revoked) return;
   differing += row.record.differs() ? 1 : 0;
+  missing += has_trouble(row, Trouble::missing, now) ? 1 : 0;
+  unknown += has_trouble(row, Trouble::unknown, now) ? 1 : 0;
   const State state = row.state(now.instant);
   ++(state == State::online ? online : state == State::away ? away : silent);
   if (state != State::online) return;
@@ -117,7 +121,7 @@ std::vector<Group> groups(const Registry& registry, GroupBy by, Now now) {
   out.reserve(named.size());
   for (auto& [name, group] : named) out.emplace_back(std::move(group)).name = name;
   std::ranges::stable_sort(out, std::greater(), [](const Group& g) {
-    return std::tuple(g.silent, g.away, g.differing + g.alarmed + g.behind, g.gateways);
+    return std::tuple(g.missing, g.silent, g.away, g.unknown + g.differing + g.alarmed + g.behind, g.gateways);
   });
   return out;
 }

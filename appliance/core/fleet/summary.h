@@ -24,7 +24,7 @@ struct Now {
 };
 
 /// A reason for an operator to look at a gateway. `alarm`, `behind` and `certificate` rest on its last report.
-enum class Trouble : uint8_t { silent, away, alarm, behind, certificate, differs, revoked };
+enum class Trouble : uint8_t { silent, away, alarm, behind, certificate, differs, revoked, missing, unknown };
 bool has_trouble(const Row& row, Trouble trouble, Now now);
 
 /// Gateways with a common site, relay or version.
@@ -36,6 +36,8 @@ struct Group {
   uint64_t silent = 0;
   uint64_t revoked = 0;  // they are in no other number, except for `gateways`
   uint64_t differing = 0;
+  uint64_t missing = 0;  // with this verdict
+  uint64_t unknown = 0;
   uint64_t alarmed = 0;  // this number and those below count online gateways only
   uint64_t behind = 0;
   uint64_t certificates_ending = 0;
@@ -46,7 +48,7 @@ struct Group {
 Group whole_fleet(const Registry& registry, Now now);
 
 enum class GroupBy : uint8_t { site, relay, version };
-/// Returns the groups with the most silent gateways first, then by further troubles, then by name. The name of the
+/// Returns the groups with missing events first, then by silent gateways, further troubles and name. The name of the
 /// gateways without a relay, or without a known version, is empty.
 std::vector<Group> groups(const Registry& registry, GroupBy by, Now now);
 

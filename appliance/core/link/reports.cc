@@ -100,6 +100,12 @@ std::vector<Report> Reports::list(Instant now) const {
   return out;
 }
 
+std::pair<const Report*, Instant> Reports::find(const NodeId& origin) const {
+  const auto found = entries_.find(origin);
+  if (found == entries_.end()) return {};
+  return {&found->second.report, found->second.made};
+}
+
 std::optional<Report> Reports::next_changed(const NodeId& receiver, Cursor& cursor, Instant now) const {
   if (cursor.origin.is_zero()) cursor.round = changes_;
   for (auto it = entries_.upper_bound(cursor.origin); it != entries_.end(); ++it) {

@@ -41,6 +41,10 @@ class Reports {
   /// Returns all reports with their present age, that of this node first.
   std::vector<Report> list(Instant now) const;
 
+  /// Returns the stored report of another node, whose `age_ms` is not current, and when it was made; null if there is
+  /// none.
+  std::pair<const Report*, Instant> find(const NodeId& origin) const;
+
   /// The position of a connection in its round over all origins.
   struct Cursor {
     NodeId origin;

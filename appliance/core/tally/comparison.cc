@@ -13,7 +13,6 @@
 #include <utility>
 
 #include "base/counted.h"
-#include "base/json_text.h"
 #include "base/result.h"
 #include "core/tally/coverage.h"
 
@@ -21,6 +20,7 @@ namespace ph::tally {
 namespace {
 
 constexpr uint64_t kConfirmationMs = 7'000;  // more than the interval of tallies
+constexpr uint64_t kLineBytesGuess = 100;
 constexpr std::string_view kAdopted =
     "a relay has brought events without a valid statement of their origin, so they are stored as its own";
 constexpr std::string_view kInherited =
@@ -42,10 +42,15 @@ void add_drops(Row& row, const std::string& node, const Drops& drops, uint64_t& 
     }
 }
 
+void add_waiting(Row& row, const std::string& node, uint64_t events, uint64_t dead_letters) {
+  row.on_the_way += events;
+  if (events + dead_letters > 0) row.waiting.push_back({node, events, dead_letters});
+}
+
 void add_stored(Row& row, const View& view) {
   uint64_t rest = excess(view.stored, view.lost);
   add_drops(row, view.name, view.drops, rest);
-  row.on_the_way += take_from(rest, view.queued);
+  add_waiting(row, view.name, take_from(rest, view.queued), view.dead_letters);
   row.arrived += rest;
 }
 
@@ -78,7 +83,11 @@ bool has_all_deliveries(const Coverage& coverage) {
 class Comparison {
  public:
   Comparison(const Coverage& coverage, Finding& finding, const Circumstances& circumstances)
-      : coverage_(coverage), latest_(*coverage.latest), finding_(finding), circumstances_(circumstances) {
+      : coverage_(coverage),
+        latest_(*coverage.latest),
+        finding_(finding),
+        doubt_(finding.doubt),
+        circumstances_(circumstances) {
     uint64_t delivered = 0, accepted = 0;
     for (const View* view : coverage.views) {
       stored_ += excess(view->stored, view->lost);
@@ -111,7 +120,9 @@ class Comparison {
     update_finding();
     fill_numbers();
     fill_state();
-    PH_ASSERT(accounted(row_) == *row_.taken + row_.surplus, "each event is in exactly one column");
+    fill_periods();
+    PH_ASSERT(accounted(row_) == *row_.taken + row_.surplus + row_.unread_events,
+              "each event is in exactly one column");
     PH_ASSERT(row_.missing + row_.resolved == finding_.missing + row_.unverified, "the row shows the stored finding");
     PH_ASSERT((row_.state == State::missing) == (row_.missing > 0), "no other state hides a loss");
     PH_ASSERT(row_.state != State::complete || (row_.on_the_way == 0 && row_.unknown == 0),
@@ -139,63 +150,40 @@ class Comparison {
   ///     this has lasted less than 7 s, and may be a late tally          stays
   ///     otherwise                                                       rises to that bound, with the interval
   ///   more events have arrived than the origin counts, and
-  ///     the run of the origin has reported a higher count before        stays
-  ///     only its clock shows that, and it has lasted less than 30 s     stays
-  ///     otherwise                                                       records them as a surplus
-  ///   the run of the origin is no successor of the previous one         forgets its surplus
-  ///   only its clock has shown a surplus, and that clock was set back   forgets that part
+  ///     positions or a pause prove that, and there is no break          records them as a surplus
+  ///     otherwise                                                       records them as a doubt
+  ///   events are absent only if the doubt is a surplus                  records them as unknown
+  ///   the origin has another run                                        turns its surplus into a doubt
+  ///   its count has fallen, or its run is no successor                  notes a break
+  ///   the origin has caught up, 30 s after a break                      closes the period, and begins a new baseline
   void update_finding() {
     const uint64_t sent = latest_.hops.front().sent;
-    if (sent < std::exchange(finding_.sent_last, sent)) finding_.count_fell = true;
-    if (coverage_.passed()) follow_run(*coverage_.passed());
+    if (sent < finding_.sent_most && doubt_.broken_ms == 0) doubt_.broken_ms = circumstances_.now_ms;
+    finding_.sent_most = std::max(finding_.sent_most, sent);
+    const Watermark* const passed = coverage_.passed();
+    if (passed) follow_run(*passed);
     share_findings();
-    if (coverage_.passed()) review_timed_surplus(*coverage_.passed());
     if (const uint64_t bounds = coverage_.bounds.total() + inherited_; std::exchange(finding_.bounds, bounds) != bounds)
       finding_.bounds_used = bounds;
-    finding_.sent_most = std::max(finding_.sent_most, sent);
-    if (const Watermark* const passed = coverage_.passed()) {
-      const Ahead overtaking = ahead(*passed);
-      if (overtaking.bounded) use_upper_bound(*passed, overtaking);
-      // The upper bound falls when the recent arrivals are forgotten, also without a further tally.
-      if (finding_.missing > finding_.resolved && overtaking.most > overtaking.least) row_.provisional = true;
-      // After the origin's clock is set back, its earlier events seem to overtake each watermark, and there is no upper
-      // bound for hours. The count of an idle origin serves as one, if it agrees exactly, or if nothing has arrived
-      // lately.
-      const uint64_t expected = passed->sent + finding_.surplus + overtaking.least;
-      if (overtaking.from_the_future && passed->whole_before_ms > passed->made_ms &&
-          finding_.sent_most == passed->sent &&
-          (stored_ + dropped_ == expected || (stored_ + dropped_ < expected && overtaking.most == 0))) {
-        finding_.missing = std::min(finding_.missing, expected - stored_ - dropped_);
-        finding_.resolved = std::min(finding_.resolved, finding_.missing);
-      }
-      use_lower_bound(*passed, overtaking.least);
-    }
+    if (!passed) return;
+    const Ahead overtaking = ahead(*passed);
+    if (overtaking.bounded && !overtaking.close) record_surplus(*passed, overtaking);
+    if (overtaking.bounded) use_upper_bound(*passed, overtaking.most);
+    // The upper bound falls when the recent arrivals are forgotten, also without a further tally.
+    if (overtaking.close || overtaking.most > overtaking.least) row_.provisional = true;
+    use_lower_bound(*passed, overtaking);
   }
 
   /// A clone of the origin reports 150 events while 650 have arrived, which is a surplus of 500. Then the original
-  /// reports its 600. With that surplus, 1,100 would be expected, and 450 missing. So a surplus holds only for the
-  /// successors of its run. A clone that has begun as a successor of the original is none when the two take turns,
-  /// which their counts show before their watermarks do.
+  /// reports its 600. With that surplus, 1,100 would be expected, and 450 missing. A clone can look like a restart, so
+  /// each run has to prove the surplus again.
   void follow_run(const Watermark& passed) {
     const uint32_t run = passed.runs.empty() ? 0 : passed.runs.back();
-    const bool succeeds = std::ranges::count(passed.runs, finding_.run) > 0 && !finding_.count_fell;
-    if (run != finding_.run) finding_.count_fell = false;
-    if (run != finding_.run && (!succeeds || run == finding_.left_run)) {
-      finding_.left_run = finding_.run;
-      finding_.sent_most += std::exchange(finding_.surplus, 0);
-      finding_.new_surplus = {};
-      finding_.timed = {};
-    }
-    finding_.sent_in_run = std::max(passed.sent, std::exchange(finding_.run, run) == run ? finding_.sent_in_run : 0);
-  }
-
-  /// The origin counts 100 events, its clock is set back, and one more arrives just before its link fails. That event
-  /// seems older than the watermark, and becomes a surplus. When the origin counts 101, one would be missing. But this
-  /// higher count has an earlier time, which shows that the times proved nothing.
-  void review_timed_surplus(const Watermark& passed) {
-    if (passed.sent <= finding_.timed.sent) return;
-    const TimedSurplus timed = std::exchange(finding_.timed, {});
-    if (passed.made_ms < timed.made_ms) finding_.surplus = excess(finding_.surplus, timed.events);
+    finding_.sent_in_run = std::max(passed.sent, run == finding_.run ? finding_.sent_in_run : 0);
+    const uint32_t before = std::exchange(finding_.run, run);
+    if (run == before) return;
+    doubt_.surplus += std::exchange(finding_.surplus, 0);
+    if (before != 0 && std::ranges::count(passed.runs, before) == 0) doubt_.broken_ms = circumstances_.now_ms;
   }
 
   /// An operator may have resolved the alarm at another receiver.
@@ -206,12 +194,25 @@ class Comparison {
         finding_.resolved = std::max(finding_.resolved, other.resolved);
         finding_.unconfirmed_resolved = std::max(finding_.unconfirmed_resolved, other.unconfirmed_resolved);
         finding_.unverified = std::max(finding_.unverified, other.unverified);
-        if (other.run == finding_.run) finding_.surplus = std::max(finding_.surplus, other.surplus);
+        if (other.run == finding_.run && doubt_.broken_ms == 0) prove_surplus(other.surplus);
       }
+  }
+
+  void prove_surplus(uint64_t events) {
+    const uint64_t more = excess(events, finding_.surplus);
+    finding_.surplus += more;
+    doubt_.surplus = excess(doubt_.surplus, more);
+  }
+
+  /// Returns true if the origin has sent nothing behind this watermark, and has been heard since the last arrival.
+  bool pauses(const Watermark& watermark) const {
+    return watermark.sent == latest_.hops.front().sent && latest_.hops.front().queued + latest_.unread_bytes == 0 &&
+           std::ranges::all_of(coverage_.views, &View::quiet);
   }
 
   Ahead ahead(const Watermark& watermark) const {
     Ahead out{.bounded = true, .by_position = true};
+    if (pauses(watermark)) return out;
     for (const View* view : coverage_.views) {
       const auto path = std::ranges::find_if(coverage_.paths, [&](const Coverage::Path& p) {
         const Watermark& its = p.received->tally.passed;
@@ -219,7 +220,7 @@ class Comparison {
       });
       const Ahead part = path == coverage_.paths.end() ? Ahead() : path->received->ahead;
       out = {out.least + part.least, out.most + part.most, out.bounded && part.bounded,
-             out.by_position && part.by_position, out.from_the_future || part.from_the_future};
+             out.by_position && part.by_position, out.close || part.close};
     }
     return out;
   }
@@ -230,18 +231,39 @@ class Comparison {
     return old;
   }
 
-  /// A surplus of a moment would seem old when the clock is set back, and later be reported as missing. So the time
-  /// then begins again.
-  bool has_lasted(Lasting& lasting, uint64_t events) {
-    if (lasting.events != events || circumstances_.now_ms < lasting.since_ms)
-      lasting = {events, events > 0 ? circumstances_.now_ms : 0};
-    return events > 0 && is_old(lasting.since_ms);
+  /// Returns the most events that can have arrived as counted ones. A dead letter may be on its way again. An origin
+  /// that was rolled back from 200 events to 100 has forgotten some that have arrived, and may count them again.
+  uint64_t counted_most(const Watermark& passed, uint64_t ahead_most) const {
+    const Drops& drops = latest_.hops.front().drops;
+    const uint64_t dead_letters = drops.size() > kDeadLetterPolicy ? drops[kDeadLetterPolicy] : 0;
+    const uint64_t set_aside = pauses(passed) ? 0 : std::max(passed.set_aside, dead_letters);
+    return passed.sent + ahead_most + set_aside + excess(finding_.sent_most, latest_.hops.front().sent);
+  }
+
+  /// The origin counts 100 events, and 120 have arrived, because 20 came twice. If it then loses one of the next 100,
+  /// there are 219 arrivals for a count of 200, and the loss would never show. So the surplus closes the period, and is
+  /// expected from then on. If only times tell the earlier events from the later ones, it is a doubt: after a step back
+  /// of the clock, a later event looks like a surplus, and would be missing once the origin has counted it.
+  ///
+  /// Two copies of one memory snapshot share a run, and may report 120 and 110 in turn. A surplus measured against the
+  /// lower count would be missing from the higher one. So only the highest count of a run proves one.
+  void record_surplus(const Watermark& passed, const Ahead& overtaking) {
+    const bool broken = doubt_.broken_ms != 0;
+    const bool ends = broken && is_old(doubt_.broken_ms) && passed.whole_before_ms + kLastingMs > passed.made_ms;
+    if (ends) finding_.sent_most = latest_.hops.front().sent;
+    // Events that arrive across a break need not be the missing ones.
+    const uint64_t surplus = excess(stored_ + (broken ? finding_.missing : 0), counted_most(passed, overtaking.most));
+    const uint64_t more = excess(surplus, finding_.surplus + doubt_.surplus);
+    const bool proven = overtaking.by_position && passed.sent >= finding_.sent_in_run && (ends || !broken);
+    doubt_.surplus += more;
+    if (ends ? doubt_.surplus > 0 : more > 0 && !proven && !broken) doubt_.closed_ms = passed.made_ms;
+    if (ends) doubt_.broken_ms = 0;
+    if (proven) prove_surplus(surplus);
   }
 
   /// Corrects the finding by events that have arrived after all.
-  void use_upper_bound(const Watermark& passed, const Ahead& overtaking) {
-    const uint64_t ahead_most = overtaking.most;
-    const uint64_t expected = passed.sent + finding_.surplus + ahead_most;
+  void use_upper_bound(const Watermark& passed, uint64_t ahead_most) {
+    const uint64_t expected = counted_most(passed, ahead_most) + finding_.surplus + doubt_.surplus;
     const uint64_t absent = excess(expected, stored_);
     // After a change of addresses, up to 100 events may have gone elsewhere, but only 40 have. The other 60 would
     // excuse later losses. So when all of them are behind the watermark, the allowance shrinks to the events that are
@@ -252,51 +274,32 @@ class Comparison {
     // copies.
     if (passed.whole_before_ms > merged_ms_)
       finding_.merged_closed = std::max(finding_.merged_closed, excess(merged_, absent));
-    // An origin has sent 200 events, 30 are missing, and it is rolled back to a count of 100. The 170 arrivals now
-    // cover its count, which would end the alarm although nothing has arrived. So the events that it forgot are
-    // expected, too.
-    const uint64_t forgotten_by_origin = excess(finding_.sent_most, passed.sent);
-    const bool at_rest = forgotten_by_origin == 0 && ahead_most == 0;  // otherwise later events are among the drops
-    const uint64_t missing_most =
-        excess(expected + forgotten_by_origin, stored_ + (at_rest ? dropped_ + forgotten_ : 0));
+    const bool at_rest = doubt_.broken_ms == 0 && ahead_most == 0;  // otherwise later events are among the drops
+    const uint64_t missing_most = excess(absent, at_rest ? dropped_ + forgotten_ : 0);
     finding_.missing = std::min(finding_.missing, missing_most);
     finding_.resolved = std::min(finding_.resolved, missing_most);
+    doubt_.absent = std::min(doubt_.absent, missing_most - finding_.missing);
     // The interval of a later loss begins before the oldest event that still waits at the origin. Another datacenter
     // may have stored that event long before this watermark, and a replay from there must include it.
     if (excess(absent, dropped_ + finding_.bounds_used) <= finding_.resolved && finding_.missing <= finding_.resolved)
       finding_.from_ms = std::max(finding_.from_ms, std::min(passed.made_ms, passed.whole_before_ms));
-    record_surplus(passed, expected, overtaking.by_position);
   }
 
-  /// The origin counts 100 events, and 120 have arrived, because 20 came twice. If it then loses one of the next 100,
-  /// there are 219 arrivals for a count of 200, and the loss would never show. So the surplus closes the period,
-  /// and is expected from then on. If only times tell the earlier events from the later ones, it must first last,
-  /// because a later event with an old time looks like a surplus until the next tally.
-  ///
-  /// Two copies of one memory snapshot share a run, and may report 120 and 110 in turn. A surplus measured against the
-  /// lower count would be missing from the higher one. So only the highest count of a run records one.
-  void record_surplus(const Watermark& passed, uint64_t expected, bool by_position) {
-    const uint64_t known_missing = finding_.sent_most > latest_.hops.front().sent ? finding_.missing : 0;
-    const uint64_t events = excess(stored_ + known_missing, expected);
-    // No tally can have arrived during a downtime of this node, or during a step of its clock.
-    const bool lasted = has_lasted(finding_.new_surplus, events) && circumstances_.steady;
-    if (events > 0 && !circumstances_.steady) row_.provisional = true;
-    if (events > 0 && passed.sent >= finding_.sent_in_run && (by_position || lasted)) {
-      finding_.surplus += std::exchange(finding_.new_surplus, {}).events;
-      finding_.sent_most = passed.sent;
-      if (!by_position) finding_.timed = {finding_.timed.events + events, passed.sent, passed.made_ms};
-    }
-  }
-
-  void use_lower_bound(const Watermark& passed, uint64_t ahead_least) {
-    const uint64_t missing = excess(passed.sent + finding_.surplus + ahead_least,
-                                    stored_ + dropped_ + merged() + forgotten_most_ + finding_.bounds_used);
+  void use_lower_bound(const Watermark& passed, const Ahead& overtaking) {
+    const uint64_t expected = passed.sent + finding_.surplus + (doubt_.broken_ms == 0 ? overtaking.least : 0);
+    const uint64_t explained = stored_ + dropped_ + merged() + forgotten_most_ + finding_.bounds_used;
+    const uint64_t missing = excess(expected, explained);
+    // If the counts confirm the times, the events without a position need no clock any more.
+    const bool timed = overtaking.bounded && overtaking.most == overtaking.least && forgotten_most_ == 0;
+    if ((timed && explained + finding_.missing <= expected) || pauses(passed)) row_.agreed = passed.sent;
+    doubt_.absent =
+        std::max(doubt_.absent, excess(expected + doubt_.surplus, explained + std::max(missing, finding_.missing)));
     if (missing <= finding_.missing) finding_.suspected_ms = 0;
     if (missing <= finding_.missing || another_path_delivers() || awaits_confirmation()) return;
     finding_.suspected_ms = 0;
     // If no event was sent since the ends agreed, another receiver has lost earlier ones.
     if (finding_.from_ms == 0 || finding_.from_ms >= latest_.active_ms) finding_.from_ms = latest_.since_ms;
-    finding_.missing = missing;
+    if (std::exchange(finding_.missing, missing) == 0) doubt_.lost_ms = finding_.from_ms;
     finding_.to_ms = std::max(finding_.from_ms, std::min(passed.made_ms, latest_.active_ms));
   }
 
@@ -341,6 +344,7 @@ class Comparison {
   ///   they were adopted, and the numbers of all origins add up          arrived
   ///   they were adopted, not counted, or sent to a former node          unknown
   ///   this node has acknowledged them, but has lost its counts          unknown
+  ///   they are absent only if a doubtful surplus is true                unknown
   ///   none                                                              on_the_way; unknown at a replaced origin
   ///
   /// Unknown events that an operator has closed as unverified are resolved instead.
@@ -352,17 +356,16 @@ class Comparison {
     row_.compared_ms = coverage_.passed() ? coverage_.passed()->made_ms : 0;
     row_.unread_bytes = latest_.unread_bytes;
     row_.vanished_bytes = latest_.vanished_bytes;
-    row_.surplus = finding_.surplus + finding_.new_surplus.events;
+    row_.surplus = finding_.surplus + doubt_.surplus;
     row_.resolved = std::min(finding_.missing, finding_.resolved);
     row_.missing = finding_.missing - row_.resolved;
-    if (row_.missing > 0) std::tie(row_.from_ms, row_.to_ms) = std::tie(finding_.from_ms, finding_.to_ms);
     uint64_t rest = excess(*row_.taken + row_.surplus, stored_ + finding_.missing);
     for (const Coverage::Step& step : coverage_.steps) add_drops(row_, step.hop->name, step.hop->drops, rest);
     for (const Coverage::Step& step : coverage_.steps) {
       const uint64_t queued = take_from(rest, step.gone ? 0 : step.hop->queued);
       const bool stranded = circumstances_.origin_replaced && &step == &coverage_.steps.front();
-      (stranded ? row_.unknown : row_.on_the_way) += queued;
-      if (queued > 0) row_.reason = counted(queued, "event") + " queued at " + step.hop->name;
+      row_.unknown += stranded ? queued : 0;
+      if (!stranded && !step.gone) add_waiting(row_, step.hop->name, queued, step.hop->dead_letters);
     }
     for (const View* view : coverage_.views) add_stored(row_, *view);
     row_.arrived += take_from(rest, merged());
@@ -385,9 +388,12 @@ class Comparison {
     const uint64_t inherited = add(take_from(bounded, inherited_), kInherited);
     add(take_from(bounded, bounds.uncounted), "a node had no room to count them");
     add(bounded, coverage_.untraced);
-    const uint64_t unconfirmed =
-        (coverage_.relay_gone ? bounded : 0) + inherited +
+    const uint64_t forgotten =
         add(take_from(rest, forgotten_), "this node has acknowledged events, but has no record of their delivery");
+    const uint64_t unconfirmed = (coverage_.relay_gone ? bounded : 0) + inherited + forgotten +
+                                 add(take_from(rest, doubt_.absent),
+                                     "either these events are lost, or a restore, a clone or a step of the clock has "
+                                     "made them look like duplicates before");
     if (circumstances_.origin_replaced && row_.unknown + rest + row_.unread_bytes > 0) {
       row_.unknown += std::exchange(rest, 0);
       row_.reason = "another node has the name " + row_.origin + " now; events that waited at the old one may be lost";
@@ -398,7 +404,10 @@ class Comparison {
     const Watermark* const passed = coverage_.passed();
     const bool exact = passed && ahead(*passed).bounded && ahead(*passed).most == 0;
     const uint64_t events = exact ? unconfirmed : std::max(passed ? unconfirmed : 0, finding_.unconfirmed.events);
-    if (has_lasted(finding_.unconfirmed, events)) row_.unconfirmed = excess(events, finding_.unconfirmed_resolved);
+    if (finding_.unconfirmed.events != events || circumstances_.now_ms < finding_.unconfirmed.since_ms)
+      finding_.unconfirmed = {events, events > 0 ? circumstances_.now_ms : 0};
+    if (events > 0 && is_old(finding_.unconfirmed.since_ms))
+      row_.unconfirmed = excess(events, finding_.unconfirmed_resolved);
     close_unverified();
   }
 
@@ -406,7 +415,7 @@ class Comparison {
   /// have answers again. While events flow, `unknown` is too low by those that overtake the tally, so its limit is
   /// closed. That limit shrinks with the bounds, or its unused part would hide events that become unknown later.
   void close_unverified() {
-    const uint64_t limit = excess(finding_.bounds_used, row_.elsewhere) + forgotten_most_;
+    const uint64_t limit = excess(finding_.bounds_used, row_.elsewhere) + forgotten_most_ + doubt_.absent;
     const uint64_t unread = circumstances_.origin_replaced && row_.unread_bytes > 0 ? 1 : 0;  // lines of unknown number
     finding_.open = std::max(row_.unknown + unread, limit);
     // After a restart, the positions of the latest arrivals are gone, and `limit` is too low until the next tally.
@@ -423,46 +432,77 @@ class Comparison {
   ///   case                                                              state
   ///   events are missing, and no operator has resolved that             missing
   ///   events are unknown, or a replaced origin had unread bytes         unknown
-  ///   there is a surplus that is not recorded yet                       unknown
-  ///   more have arrived than the last tally counts, and it is
-  ///     younger than 30 s                                               on_the_way
-  ///     older, as behind a cut link                                     that of the last comparison
-  ///   the origin has unread bytes, or events are on the way             on_the_way
+  ///   a receiver without a view has a share of the events               unknown
+  ///   the counts differ after a break, and there is no new baseline     unknown
+  ///   no path is current, or events wait on one that is not             stale
+  ///   events are on the way or dead letters, or no tally has them yet   on_the_way
   ///   otherwise                                                         complete
   void fill_state() {
     const auto set = [this](State state, std::string reason) {
       row_.state = state;
       if (!reason.empty()) row_.reason = std::move(reason);
     };
-    uint64_t received_ms = 0;
-    for (const Coverage::Path& path : coverage_.paths) received_ms = std::max(received_ms, path.received->at_ms);
     const uint64_t untallied = excess(stored_ + finding_.missing, *row_.taken + row_.surplus);
     *row_.taken += untallied;
     if (circumstances_.origin_replaced && finding_.unverified > 0) row_.unread_bytes = 0;
+    if (!circumstances_.origin_replaced) add_unread();
     if (row_.missing > 0) return set(State::missing, {});
     if (row_.unknown > 0 || (circumstances_.origin_replaced && row_.unread_bytes > 0)) return set(State::unknown, {});
-    if (finding_.new_surplus.events > 0)
-      return set(State::unknown, counted(finding_.new_surplus.events, "event") +
-                                     " more than the origin counts: duplicates, or it was restored or cloned");
-    if (untallied > 0)
-      return set(!is_old(received_ms) || row_.unread_bytes + row_.on_the_way > 0 ? State::on_the_way
-                 : row_.compared_ms == 0                                         ? State::unknown
-                                                                                 : State::complete,
-                 counted(untallied, "event") + " arrived after the last tally" + last_comparison());
-    if (row_.unread_bytes > 0)
-      return set(State::on_the_way, counted(row_.unread_bytes, "byte") + " of source files not read yet");
-    set(row_.on_the_way > 0 ? State::on_the_way : State::complete, {});
+    if (coverage_.shared) return set(State::unknown, coverage_.gap);
+    if (doubt_.broken_ms != 0 && doubt_.surplus + untallied > 0)
+      return set(State::unknown, "the counts of the origin do not continue: it was restored or cloned");
+    uint64_t age_ms = UINT64_MAX;
+    std::string silent = row_.origin;
+    bool all_current = true;
+    for (const Received* path : coverage_.signs) {
+      if (path->age_ms > 0) age_ms = std::min(age_ms, path->age_ms);
+      if (!path->silent.empty()) silent = path->silent;
+      all_current = all_current && path->silent.empty();
+    }
+    if (age_ms == UINT64_MAX || (!all_current && row_.on_the_way > 0))
+      return set(State::stale, "no sign of life from " + silent);
+    if (untallied > 0) return set(State::on_the_way, counted(untallied, "event") + " arrived after the last tally");
+    if (row_.on_the_way > 0 || !row_.waiting.empty()) return set(State::on_the_way, {});
+    if (!std::ranges::all_of(coverage_.views, [this](const View* view) { return is_counted(*view); }))
+      return set(State::on_the_way, "the last events are not compared yet");
+    row_.until_ms = excess(circumstances_.now_ms, age_ms);
+    set(State::complete, {});
   }
 
-  std::string last_comparison() const {
-    if (row_.compared_ms == 0) return {};
-    return "; the last comparison covers the events until " +
-           to_rfc3339(from_unix_ms(static_cast<int64_t>(row_.compared_ms)));
+  /// Returns true if the latest count has all arrivals. One that overtakes it would stand in for a lost event.
+  bool is_counted(const View& view) const {
+    return view.stored == 0 || std::ranges::any_of(view.tallies, [&](const Received& path) {
+             return path.tally.passed.sent >= latest_.hops.front().sent &&
+                    (view.quiet || (path.ahead.bounded && path.ahead.most == 0));
+           });
+  }
+
+  void add_unread() {
+    const Hop& origin = latest_.hops.front();
+    const uint64_t line_bytes = origin.line_bytes > 0 ? origin.line_bytes : kLineBytesGuess;
+    row_.unread_events = (row_.unread_bytes + line_bytes - 1) / line_bytes;
+    if (row_.unread_events == 0) return;
+    if (row_.waiting.empty() || row_.waiting.front().node != origin.name)
+      row_.waiting.insert(row_.waiting.begin(), {origin.name});
+    row_.waiting.front().events += row_.unread_events;
+    row_.on_the_way += row_.unread_events;
+    if (row_.reason.empty()) row_.reason = counted(row_.unread_bytes, "byte") + " of source files not read yet";
+  }
+
+  void fill_periods() {
+    row_.closed_ms = doubt_.closed_ms;
+    if (finding_.missing > 0) {
+      row_.from_ms = row_.missing > 0 ? finding_.from_ms : std::max(doubt_.lost_ms, latest_.since_ms);
+      row_.to_ms = finding_.to_ms;
+    }
+    row_.intact = row_.missing + row_.resolved + row_.closed_ms + row_.vanished_bytes == 0 &&
+                  std::ranges::all_of(row_.drops, [](const Row::Drop& drop) { return drop.policy == "filter"; });
   }
 
   const Coverage& coverage_;
   const Tally& latest_;
   Finding& finding_;
+  Doubt& doubt_;
   const Circumstances& circumstances_;
   uint64_t stored_ = 0;
   uint64_t dropped_ = 0;  // by relays
@@ -487,11 +527,6 @@ Row without_tally(std::span<const View* const> views) {
 }
 
 }  // namespace
-
-std::string_view name_of(State state) {
-  constexpr std::string_view kNames[] = {"missing", "unknown", "on_the_way", "complete"};
-  return kNames[static_cast<size_t>(state)];
-}
 
 Row compare(std::span<const View* const> views, std::vector<Finding>& findings, const Circumstances& circumstances) {
   PH_ASSERT(!views.empty(), "a flow is known from a view");

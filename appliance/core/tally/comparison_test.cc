@@ -30,7 +30,7 @@ Received tally_over(std::vector<Hop> hops, std::optional<uint64_t> passed = {}) 
   Tally tally{.category = "orders", .since_ms = 1, .active_ms = sent, .made_ms = sent, .hops = std::move(hops)};
   tally.passed = {.made_ms = checked, .sent = checked, .whole_before_ms = checked + 1};
   for (const Hop& each : tally.hops) tally.passed.dropped.push_back(sum(each.drops));
-  return {.tally = tally, .ahead = {.bounded = checked == sent}};
+  return {.tally = tally, .ahead = {.bounded = checked == sent, .by_position = checked == sent}, .age_ms = 1};
 }
 
 View view(const std::string& name, uint64_t stored, std::vector<Received> tallies) {
@@ -66,15 +66,23 @@ TEST_F(PathComparison, a_loss_has_its_interval_and_ends_when_the_events_arrive) 
   EXPECT_EQ(row_of({direct(300, 300)}).state, State::complete);
 }
 
-TEST_F(PathComparison, a_surplus_that_only_times_have_shown_ends_if_the_clock_of_the_origin_was_set_back) {
-  for (const bool set_back : {false, true}) {
-    findings.clear();
-    row_of({direct(100, 101)});
-    ASSERT_EQ(row_of({direct(100, 101)}).surplus, 1U);
-    View later = direct(101, 101);
-    if (set_back) later.tallies[0].tally.passed.made_ms = 50;
-    EXPECT_EQ(row_of({later}).missing, set_back ? 0U : 1U);
-  }
+/// An event after a step back of the clock looks older than the watermark, however long its tally then takes.
+TEST_F(PathComparison, a_surplus_that_only_times_show_makes_no_event_missing) {
+  View timed = direct(100, 101);
+  timed.tallies[0].ahead.by_position = false;
+  for (int i = 0; i < 3; ++i) EXPECT_FALSE(row_of({timed}).intact);
+  const Row later = row_of({direct(101, 101)});
+  EXPECT_EQ(std::tuple(later.state, later.missing, later.unknown), std::tuple(State::unknown, 0U, 1U));
+  EXPECT_EQ(row_of({direct(101, 101)}).unconfirmed, 1U);
+  EXPECT_EQ(row_of({direct(200, 195)}).missing, 5U);
+}
+
+TEST_F(PathComparison, retried_dead_letters_are_no_surplus) {
+  View retried = direct(3, 15);
+  retried.tallies[0].tally.passed.set_aside = 12;
+  row_of({retried});
+  const Row row = row_of({direct(15, 15)});
+  EXPECT_EQ(std::tuple(row.state, row.surplus, row.intact), std::tuple(State::complete, 0U, true));
 }
 
 TEST_F(PathComparison, events_behind_the_watermark_hide_no_loss) {
@@ -116,7 +124,6 @@ TEST_F(PathComparison, neither_a_former_receiver_nor_a_surplus_hides_a_later_los
   EXPECT_EQ(row_of({moved(100, 60)}).unknown, 40U);
   EXPECT_EQ(row_of({moved(200, 159)}).missing, 1U);
   findings.clear();
-  EXPECT_EQ(row_of({direct(100, 120)}).state, State::unknown);
   EXPECT_EQ(row_of({direct(100, 120)}).state, State::complete);
   EXPECT_EQ(row_of({direct(200, 219)}).missing, 1U);
 }
@@ -133,7 +140,7 @@ TEST_F(PathComparison, the_events_of_a_bypassed_relay_are_unconfirmed) {
 
 TEST_F(PathComparison, a_clone_raises_no_alarm) {
   for (const uint64_t sent : {120, 110, 110, 110, 120, 120, 120, 110})
-    EXPECT_EQ(row_of({direct(sent, 130)}).missing, 0U);
+    EXPECT_EQ(row_of({direct(sent, 130)}).missing, 0U) << sent;
 }
 
 TEST_F(PathComparison, a_restored_origin_hides_no_later_loss_and_its_original_may_return) {
@@ -216,27 +223,40 @@ TEST_F(FindingRules, rises_to_the_lower_bound) {
 TEST_F(FindingRules, records_no_surplus_below_the_highest_count_of_a_run) {
   row_of({direct(120, 120)});
   for (int i = 0; i < 3; ++i) row_of({direct(110, 120)});
-  EXPECT_EQ(findings.at(0).surplus, 0U);
+  EXPECT_EQ(std::pair(findings.at(0).surplus, findings.at(0).doubt.surplus), std::pair(uint64_t{0}, uint64_t{10}));
 }
 
-TEST_F(FindingRules, records_a_surplus_after_thirty_seconds) {
-  row_of({direct(100, 120)});
-  row_of({direct(100, 120)}, kLastingMs - 1);
+TEST_F(FindingRules, lets_a_pause_prove_a_surplus_whatever_the_clocks_say) {
+  View paused = direct(100, 120);
+  paused.tallies[0].ahead = {};
+  row_of({paused});
   EXPECT_EQ(findings.at(0).surplus, 0U);
-  row_of({direct(100, 120)}, 1);
-  EXPECT_EQ(findings.at(0).surplus, 20U);
+  paused.quiet = true;
+  EXPECT_EQ(row_of({paused}).agreed, 100U);
+  EXPECT_EQ(row_of({direct(200, 219)}).missing, 1U);
+}
+
+TEST_F(FindingRules, lets_a_restored_origin_count_events_again) {
+  row_of({direct(300, 300)});
+  EXPECT_EQ(row_of({direct(100, 300)}).state, State::unknown);
+  const Row row = row_of({direct(300, 300)}, 1);
+  EXPECT_EQ(std::tuple(row.state, row.surplus, row.intact), std::tuple(State::complete, 0U, true));
+}
+
+TEST_F(FindingRules, begins_a_new_baseline_thirty_seconds_after_a_break) {
+  ASSERT_EQ(row_of({direct(300, 290)}).missing, 10U);
+  findings.at(0).resolved = 10;
+  EXPECT_EQ(row_of({direct(100, 290)}).state, State::unknown);
+  EXPECT_EQ(row_of({direct(100, 290)}, kLastingMs - 1).state, State::unknown);
+  const Row row = row_of({direct(100, 290)}, 1);
+  EXPECT_EQ(std::tuple(row.state, row.closed_ms, row.surplus, row.lost()),
+            std::tuple(State::complete, 100U, 200U, 10U));
 }
 
 TEST_F(FindingRules, records_a_surplus_at_once_if_positions_show_it) {
   View repeated = direct(100, 300);
-  repeated.tallies[0].ahead.by_position = true;
   EXPECT_EQ(row_of({repeated}, 1).state, State::complete);
   EXPECT_EQ(row_of({direct(250, 300)}, 1).missing, 150U);
-}
-
-TEST_F(FindingRules, records_no_surplus_whose_number_changes) {
-  for (const uint64_t surplus : {23U, 20U, 25U, 22U}) row_of({direct(100, 100 + surplus)}, kLastingMs / 3);
-  EXPECT_EQ(findings.at(0).surplus, 0U);
 }
 
 TEST_F(FindingRules, lets_removed_duplicates_hide_no_later_loss) {
@@ -258,17 +278,16 @@ TEST_F(FindingRules, begins_an_interval_before_the_oldest_event_that_waits) {
   EXPECT_EQ(row_of({direct(200, 170)}).from_ms, 40U);
 }
 
-TEST_F(FindingRules, keeps_a_surplus_only_for_the_successors_of_its_run) {
-  const auto surplus_after = [this](std::vector<uint32_t> runs) {
-    View of_run = direct(100, 120);
+TEST_F(FindingRules, lets_each_run_prove_a_surplus_again) {
+  const auto row_in = [this](std::vector<uint32_t> runs, uint64_t sent) {
+    View of_run = direct(sent, 120);
     tally_in(of_run).passed.runs = std::move(runs);
-    row_of({of_run});
-    return findings.at(0).surplus;
+    return row_of({of_run});
   };
-  surplus_after({1, 2});
-  ASSERT_EQ(surplus_after({1, 2}), 20U);
-  EXPECT_EQ(surplus_after({1, 2, 3}), 20U);
-  EXPECT_EQ(surplus_after({1, 4}), 0U);
+  row_in({1}, 100);
+  const Row clone = row_in({1, 2}, 115);
+  EXPECT_EQ(std::tuple(clone.missing, clone.unknown), std::tuple(0U, 15U));
+  EXPECT_EQ(row_in({1, 2}, 125).missing, 10U);
 }
 
 TEST_F(ColumnRules, drops_by_a_policy_are_dropped) {
@@ -282,7 +301,7 @@ TEST_F(ColumnRules, queued_events_are_on_the_way_unless_their_origin_was_replace
   View queued = direct(100, 100);
   tally_in(queued).hops[0].queued = 10;
   EXPECT_EQ(row_of({queued}).on_the_way, 10U);
-  EXPECT_EQ(row_of({queued}).reason, "10 events queued at edge");
+  EXPECT_EQ(explain(row_of({queued})), "10 events queued at edge");
   origin_replaced = true;
   EXPECT_EQ(row_of({queued}).unknown, 10U);
 }
@@ -343,26 +362,39 @@ TEST_F(StateRules, unknown_with_unknown_events_or_unread_bytes_of_a_replaced_ori
   EXPECT_EQ(row_of({unread}).state, State::unknown);
 }
 
-TEST_F(StateRules, unknown_with_a_new_surplus) {
-  const Row row = row_of({direct(100, 120)});
-  EXPECT_EQ(row.state, State::unknown);
-  EXPECT_THAT(row.reason, HasSubstr("20 events more than the origin counts"));
+TEST_F(StateRules, unknown_with_a_share_even_if_all_events_are_here) {
+  const Received tally = tally_over({hop("edge", 100, {receiver("dc"), receiver("dc2")})});
+  EXPECT_EQ(row_of({view("dc", 100, {tally})}).state, State::unknown);
 }
 
-TEST_F(StateRules, arrivals_after_the_last_tally_are_on_the_way_until_it_is_old) {
-  View ahead = behind_watermark(90, 120);
-  ahead.tallies[0].at_ms = 1;
-  EXPECT_EQ(row_of({ahead}).state, State::on_the_way);
-  const Row silent = row_of({ahead}, 1);
-  EXPECT_EQ(std::tuple(silent.state, silent.taken, silent.compared_ms), std::tuple(State::complete, 120U, 90U));
-  EXPECT_THAT(silent.reason, HasSubstr("until 1970-01-01T00:00:00.090Z"));
+TEST_F(StateRules, stale_without_a_current_path_or_with_events_on_a_silent_one) {
+  const Hop edge = hop("edge", 100, {receiver("r1"), receiver("r2")});
+  View both =
+      view("dc", 100,
+           {tally_over({edge, hop("r1", 50, {receiver("dc")})}), tally_over({edge, hop("r2", 50, {receiver("dc")})})});
+  both.tallies[1].age_ms = 0;
+  both.tallies[1].silent = "r2";
+  EXPECT_EQ(row_of({both}).until_ms, kLastingMs - 1);
+  tally_in(both).hops[0].queued = 1;
+  EXPECT_EQ(row_of({both}).reason, "no sign of life from r2");
+  View silent = direct(100, 100);
+  silent.tallies[0].age_ms = 0;
+  EXPECT_EQ(row_of({silent}).state, State::stale);
+}
+
+TEST_F(StateRules, on_the_way_with_dead_letters_or_arrivals_after_the_last_tally) {
+  EXPECT_EQ(row_of({behind_watermark(90, 120)}).state, State::on_the_way);
+  View refused = direct(120, 120);
+  refused.drops = {0, 0, 0, 0, 7};
+  refused.dead_letters = 7;
+  EXPECT_EQ(row_of({refused}).state, State::on_the_way);
 }
 
 TEST_F(StateRules, on_the_way_with_unread_bytes_or_open_events) {
   EXPECT_EQ(row_of({behind_watermark(60, 60)}).state, State::on_the_way);
   View unread = direct(100, 100);
   tally_in(unread).unread_bytes = 1;
-  EXPECT_EQ(row_of({unread}).state, State::on_the_way);
+  EXPECT_EQ(std::pair(row_of({unread}).state, row_of({unread}).on_the_way), std::pair(State::on_the_way, uint64_t{1}));
 }
 
 TEST_F(StateRules, complete_needs_a_tally) {

@@ -53,6 +53,7 @@ void join(Coverage& to, const Coverage& branch) {
   to.paths.insert(to.paths.end(), branch.paths.begin(), branch.paths.end());
   for (const View* view : branch.views) add_view(to, *view);
   if (to.gap.empty()) to.gap = branch.gap;
+  to.shared = to.shared || branch.shared;
   to.awaits = to.awaits || branch.awaits;
 }
 
@@ -69,6 +70,7 @@ class CoverageSearch {
     Coverage out = follow(all_, 0);
     if (out.views.empty()) add_view(out, *all_.front().view);
     out.latest = &newest_of(out.paths.empty() ? all_ : out.paths);
+    for (const Coverage::Path& path : out.paths.empty() ? all_ : out.paths) out.signs.push_back(path.received);
     out.steps.push_back({&out.latest->hops.front()});
     for (const Coverage::Path& path : out.paths) add_steps(out, path.received->tally, false);
     for (const Coverage::Path& path : all_)
@@ -114,11 +116,16 @@ class CoverageSearch {
       else if (const std::optional<Coverage> branch = best_branch(paths, depth + 1, r))
         join(out, *branch);
       else
-        out.gap = hop.name + " also sends to " + r.name +
-                  ", from which no tally has come; if that is a receiver, add it with --with";
+        add_stranger(out, hop, r);
     }
     if (out.paths.empty() && out.gap.empty() && !out.awaits) out.gap = hop.name + " sends here no more";
     return out;
+  }
+
+  static void add_stranger(Coverage& to, const Hop& hop, const Receiver& r) {
+    to.gap = hop.name + " also sends to " + r.name +
+             ", from which no tally has come; if that is a receiver, add it with --with";
+    to.shared = to.shared || r.state == Receiver::State::current;
   }
 
   static void end_at(Coverage& out, const Paths& paths, size_t depth, const View& view) {

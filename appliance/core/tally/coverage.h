@@ -26,13 +26,15 @@ struct Coverage {
     bool last = false;     // it sends to an audited receiver
   };
   std::vector<Path> paths;
-  std::vector<const View*> views;  // each once
-  std::vector<Step> steps;         // each once; the origin is the first
+  std::vector<const View*> views;      // each once
+  std::vector<Step> steps;             // each once; the origin is the first
+  std::vector<const Received*> signs;  // those of `paths`; if there are none, those of the upstream
   const Tally* latest = nullptr;
   Bounds bounds;
   std::string gap;          // the reason why a share of the events cannot be followed; empty: none
   std::string untraced;     // the reason for bounds.untraced
   bool relay_gone = false;  // is that reason
+  bool shared = false;      // `gap` is a node that gets events, and of which nothing is known
   bool awaits = false;      // a path has no watermark yet
 
   bool has(const View& view) const;

@@ -1,11 +1,6 @@
 #include "core/tally/recent_arrivals.h"
 
 namespace ph::tally {
-namespace {
-
-constexpr uint64_t kFutureMs = 300'000;
-
-}  // namespace
 
 void RecentArrivals::add(const event::EventId& id, uint64_t events, uint64_t accepted_ms, Instant now) {
   for (size_t back = 1; back <= std::min(runs_.size(), kHeadsMax); ++back) {
@@ -21,21 +16,11 @@ void RecentArrivals::add(const event::EventId& id, uint64_t events, uint64_t acc
   runs_.push_back({id.stream.value, id.first, id.last, events, accepted_ms, now});
 }
 
-void RecentArrivals::skip_recent(uint64_t accepted_ms, Instant now) {
-  skip(accepted_ms);
-  if (accepted_ms > 0) skipped_until_ = now + kKept;
-}
-
-bool RecentArrivals::places_all(const Watermark& watermark, Instant now) {
-  bool all = now >= skipped_until_;
-  for (Run& run : runs_) {
-    const auto head = std::ranges::find(watermark.heads, run.stream, &Head::stream);
-    if (head != watermark.heads.end() && run.last <= head->end && run.counted_at == 0) run.counted_at = watermark.sent;
-    // A slower path can bring an earlier watermark, which has no position for a new stream.
-    const bool counted = run.counted_at > 0 && run.counted_at <= watermark.sent;
-    all = all && (counted || head != watermark.heads.end());
-  }
-  return all;
+void RecentArrivals::confirm(const Watermark& watermark) {
+  uncounted_ms_ = 0;
+  counted_at_ = watermark.sent;
+  for (Run& run : runs_)
+    if (std::ranges::count(watermark.heads, run.stream, &Head::stream) == 0) run.counted_at = watermark.sent;
 }
 
 void RecentArrivals::forget_before(Instant time) {
@@ -50,17 +35,24 @@ void RecentArrivals::forget_before(Instant time) {
 }
 
 // Only positions raise `least`, from which alarms follow: the clock of the origin may jump.
-Ahead RecentArrivals::ahead_of(const Watermark& watermark) const {
-  // After its clock is set back, counted events seem newer than each watermark. So its count decides, where it can.
-  Ahead out{.bounded = (watermark.sent >= counted_at_ ? uncounted_ms_ : skipped_ms_) < watermark.whole_before_ms};
-  out.from_the_future = uncounted_ms_ > watermark.made_ms + kFutureMs;
-  for (const Run& run : runs_) {
+Ahead RecentArrivals::ahead_of(const Watermark& watermark) {
+  const uint64_t unplaced_ms = watermark.sent >= counted_at_ ? uncounted_ms_ : skipped_ms_;
+  const uint64_t whole_before_ms = std::min(watermark.whole_before_ms, watermark.made_ms);
+  Ahead out{.bounded = unplaced_ms < whole_before_ms, .by_position = unplaced_ms == 0};
+  for (Run& run : runs_) {
     const auto head = std::ranges::find(watermark.heads, run.stream, &Head::stream);
     if (head == watermark.heads.end()) {
-      if (run.newest_ms >= watermark.whole_before_ms) out.most += run.events;
+      // A slower path can bring an earlier watermark, which has no position for a new stream.
+      if (run.counted_at > 0 && run.counted_at <= watermark.sent) continue;
+      const bool earlier = run.newest_ms < whole_before_ms;
+      out.most += earlier ? 0 : run.events;
+      out.by_position = out.by_position && !earlier;
+      out.close = out.close || (earlier && run.newest_ms + kNoticeMs > watermark.made_ms);
     } else if (run.last > head->end) {  // each event has at least one position
       out.least += excess(run.events, excess(head->end, run.first));
       out.most += std::min(run.events, run.last - head->end);
+    } else if (run.counted_at == 0) {
+      run.counted_at = watermark.sent;
     }
   }
   return out;

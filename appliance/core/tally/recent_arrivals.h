@@ -13,14 +13,17 @@
 
 namespace ph::tally {
 
+/// An origin counts a new line within this time.
+inline constexpr uint64_t kNoticeMs = 2'000;
+
 /// The number of events that have arrived, but that a watermark does not count.
 struct Ahead {
   uint64_t least = 0;
   uint64_t most = 0;
-  bool bounded = false;          // `most` is known
-  bool by_position = false;      // and does not depend on the clock of the origin
-  bool from_the_future = false;  // an arrival is much newer than any tally that is only late could explain
-  PH_FIELDS(least, most, bounded, peer::kMayEnd, by_position, from_the_future)
+  bool bounded = false;      // `most` is known
+  bool by_position = false;  // and does not depend on the clock of the origin
+  bool close = false;  // it leaves out events of just before the watermark, which the origin may have noticed later
+  PH_FIELDS(least, most, bounded, peer::kMayEnd, by_position, close)
 };
 
 class RecentArrivals {
@@ -34,13 +37,11 @@ class RecentArrivals {
     skipped_ms_ = std::max(skipped_ms_, accepted_ms);
     uncounted_ms_ = std::max(uncounted_ms_, accepted_ms);
   }
-  /// The same for events that may have arrived just now.
-  void skip_recent(uint64_t accepted_ms, Instant now);
   void forget_before(Instant time);
   size_t runs() const { return runs_.size(); }
-  Ahead ahead_of(const Watermark& watermark) const;
-  /// Returns true if this watermark or an earlier one has a position for each event of the last seconds.
-  bool places_all(const Watermark& watermark, Instant now);
+  Ahead ahead_of(const Watermark& watermark);
+  /// Notes that a watermark counts all events for which it has no position.
+  void confirm(const Watermark& watermark);
 
  private:
   /// `events` of the positions [first, last). Other flows or receivers may have the remaining ones.
@@ -57,7 +58,6 @@ class RecentArrivals {
   uint64_t skipped_ms_ = 0;
   uint64_t uncounted_ms_ = 0;  // the same without the runs that a watermark has covered
   uint64_t counted_at_ = 0;    // the highest of those runs
-  Instant skipped_until_{};
 };
 
 }  // namespace ph::tally

@@ -14,7 +14,8 @@ constexpr uint64_t kLatestMs = 253'402'300'799'999;  // the end of year 9999
 bool is_valid_hop(const Hop& hop) {
   const auto is_receiver = [](const Receiver& r) { return r.node.size() <= kIdBytes && r.name.size() <= kNameMax; };
   return hop.node.size() == kIdBytes && hop.name.size() <= kNameMax && hop.drops.size() <= kPoliciesMax &&
-         in_range(hop.drops) && in_range(std::array{hop.sent, hop.queued, hop.merged, hop.inherited}) &&
+         in_range(hop.drops) &&
+         in_range(std::array{hop.sent, hop.queued, hop.merged, hop.inherited, hop.dead_letters, hop.line_bytes}) &&
          hop.former_onward.size() <= kOnwardBytesMax && is_valid(hop.bounds) &&
          std::ranges::all_of(hop.receivers, is_receiver);
 }
@@ -59,7 +60,7 @@ bool is_valid(const Tally& tally) {
   return event::category_fault(tally.category).empty() && !tally.hops.empty() && tally.hops.size() <= kPathHopsMax &&
          std::ranges::all_of(tally.hops, is_valid_hop) && passed.heads.size() <= kHeadsMax &&
          passed.dropped.size() == (passed.made_ms == 0 ? 0 : tally.hops.size()) && in_range(passed.dropped) &&
-         in_range(std::array{passed.sent, tally.unread_bytes, tally.vanished_bytes}) &&
+         in_range(std::array{passed.sent, passed.set_aside, tally.unread_bytes, tally.vanished_bytes}) &&
          std::max({tally.since_ms, tally.active_ms, tally.made_ms, passed.made_ms}) <= kLatestMs;
 }
 

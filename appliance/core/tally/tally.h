@@ -38,6 +38,7 @@ inline ByteView category_of(ByteView flow) {
 inline constexpr std::array<std::string_view, 7> kPolicies = {"filter",      "spool_full",  "too_old", "expired",
                                                               "dead_letter", "drop_queued", "target"};
 inline constexpr size_t kOwnPolicies = 6;  // by which a node itself drops events; the next one is that of a server
+inline constexpr size_t kDeadLetterPolicy = 4;
 /// Dropped events in the order of kPolicies, without zeros at the end.
 using Drops = std::vector<uint64_t>;
 uint64_t sum(std::span<const uint64_t> numbers);
@@ -61,7 +62,8 @@ struct Watermark {
   std::vector<Head> heads;        // of the latest streams
   std::vector<uint64_t> dropped;  // by hop, when the watermark left it
   std::vector<uint32_t> runs;     // random ids of the latest starts of the origin, the present one last
-  PH_FIELDS(made_ms, sent, whole_before_ms, heads, dropped, runs)
+  uint64_t set_aside = 0;         // dead letters and parked events: the heads have passed them, but they are not sent
+  PH_FIELDS(made_ms, sent, whole_before_ms, heads, dropped, runs, peer::kMayEnd, set_aside)
 };
 
 /// A node that may have got events of an upstream. A node that has lost its data is not listed.
@@ -108,8 +110,10 @@ struct Hop {
   uint64_t merged_ms = 0;       // the origin has accepted none of the merged events later; 0: unknown
   uint64_t inherited = 0;       // a predecessor of this relay has got them, and may have had fewer upstreams
   std::string former_onward{};  // UpstreamHistory::former_onward
+  uint64_t dead_letters = 0;    // the part of `drops` that an operator can still retry
+  uint64_t line_bytes = 0;      // mean size of the latest lines, with Tally::unread_bytes; 0: unknown
   PH_FIELDS(node, name, upstream, receivers, receivers_ms, sent, queued, drops, merged, bounds, peer::kMayEnd,
-            merged_ms, inherited, former_onward)
+            merged_ms, inherited, former_onward, dead_letters, line_bytes)
 };
 
 struct Tally {

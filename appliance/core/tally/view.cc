@@ -8,11 +8,12 @@ namespace {
 
 bool is_valid_view(const View& view) {
   const auto belongs = [&](const Received& r) {
-    return is_valid(r.tally) && r.tally.flow() == view.flow && in_range(std::array{r.ahead.least, r.ahead.most});
+    return is_valid(r.tally) && r.tally.flow() == view.flow &&
+           in_range(std::array{r.ahead.least, r.ahead.most, r.age_ms});
   };
   return view.flow.size() > kIdBytes && view.node.size() == kIdBytes && in_range(view.drops) &&
-         in_range(std::array{view.stored, view.duplicates, view.queued, view.lost}) && is_valid(view.bounds) &&
-         std::ranges::all_of(view.tallies, belongs);
+         in_range(std::array{view.stored, view.duplicates, view.queued, view.lost, view.dead_letters}) &&
+         is_valid(view.bounds) && std::ranges::all_of(view.tallies, belongs);
 }
 
 }  // namespace

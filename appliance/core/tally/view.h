@@ -16,8 +16,11 @@ namespace ph::tally {
 struct Received {
   Tally tally;
   uint64_t at_ms = 0;  // on the clock of the receiver
-  Ahead ahead;         // of its watermark; only in a view
-  PH_FIELDS(tally, at_ms, ahead)
+  // Only in a view:
+  Ahead ahead;           // of its watermark
+  uint64_t age_ms = 0;   // a later tally can only have events of this last time; 0: nothing vouches for this one
+  std::string silent{};  // the node that is the reason for 0
+  PH_FIELDS(tally, at_ms, ahead, peer::kMayEnd, age_ms, silent)
 };
 
 /// A number, and the time on the receiver's clock since which it has had its value.
@@ -28,13 +31,15 @@ struct Lasting {
   bool operator==(const Lasting&) const = default;
 };
 
-/// The part of a surplus that only the times of events have shown, with the watermark of that comparison.
-struct TimedSurplus {
-  uint64_t events = 0;
-  uint64_t sent = 0;
-  uint64_t made_ms = 0;
-  PH_FIELDS(peer::kMayEnd, events, sent, made_ms)
-  bool operator==(const TimedSurplus&) const = default;
+/// The part of a comparison that nothing proves (comparison.cc).
+struct Doubt {
+  uint64_t surplus = 0;
+  uint64_t broken_ms = 0;  // when this receiver saw a break; 0: a new baseline has begun since
+  uint64_t absent = 0;     // events that are missing if `surplus` is true
+  uint64_t closed_ms = 0;  // end of the last period that was closed as unknown, on the clock of the origin
+  uint64_t lost_ms = 0;    // Finding::from_ms of the first loss
+  PH_FIELDS(surplus, broken_ms, peer::kMayEnd, absent, closed_ms, lost_ms)
+  bool operator==(const Doubt&) const = default;
 };
 
 /// The results of earlier comparisons for one upstream of the origin. They are stored, because a later comparison may
@@ -49,7 +54,7 @@ struct Finding {
   Lasting unconfirmed;        // events that were last seen at a node that is gone
   uint64_t unconfirmed_resolved = 0;
   uint64_t surplus = 0;  // arrivals that the origin will never count
-  Lasting new_surplus;
+  Doubt doubt{};
   uint64_t sent_most = 0;      // the origin reports less after a rollback, and so does its clone
   uint32_t run = 0;            // of the origin, at the last comparison
   uint64_t sent_in_run = 0;    // the highest count of that run
@@ -58,13 +63,9 @@ struct Finding {
   uint64_t merged_closed = 0;  // merged events that the origin has counted only once
   uint64_t open = 0;           // at most so many events were unknown at the last comparison
   uint64_t unverified = 0;     // of those, an operator has closed so many
-  uint32_t left_run = 0;       // the last one that was followed by no successor
-  TimedSurplus timed{};        // until a watermark with a higher count
-  uint64_t sent_last = 0;      // in the latest tally
-  bool count_fell = false;     // since `run` is followed
+  // Release 0.4.0 has four further members here. Append new ones to Doubt.
   PH_FIELDS(upstream, missing, resolved, from_ms, to_ms, suspected_ms, unconfirmed, unconfirmed_resolved, surplus,
-            new_surplus, sent_most, run, sent_in_run, bounds, bounds_used, peer::kMayEnd, merged_closed, open,
-            unverified, left_run, timed, sent_last, count_fell)
+            doubt, sent_most, run, sent_in_run, bounds, bounds_used, peer::kMayEnd, merged_closed, open, unverified)
   bool operator==(const Finding&) const = default;
 };
 
@@ -84,8 +85,10 @@ struct View {
   std::vector<Received> tallies;
   std::vector<Finding> findings;
   uint64_t duplicates_ms = 0;  // as Hop::merged_ms
+  uint64_t dead_letters = 0;   // as in Hop
+  bool quiet = false;          // the origin has given a sign of life since the last arrival
   PH_FIELDS(flow, node, name, stored, duplicates, merges, files, queued, lost, drops, bounds, tallies, findings,
-            peer::kMayEnd, duplicates_ms)
+            peer::kMayEnd, duplicates_ms, dead_letters, quiet)
 };
 
 /// Several results can be concatenated.

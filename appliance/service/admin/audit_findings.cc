@@ -6,6 +6,7 @@
 
 #include "base/printable.h"
 #include "codec/json/read.h"
+#include "service/admin/incident_kinds.h"
 
 namespace ph::admin {
 namespace {
@@ -40,6 +41,13 @@ boost::json::array audit_findings(const boost::json::object& status) {
 
 size_t count_unresolved(const boost::json::array& findings) {
   return std::ranges::count_if(findings, is_unresolved);
+}
+
+bool has_unresolved_loss(const boost::json::array& findings) {
+  return std::ranges::any_of(findings, [](const boost::json::value& finding) {
+    const std::string code = text_field(finding.get_object(), "code");
+    return is_unresolved(finding) && (code == "events_missing" || find_incident_kind(code));
+  });
 }
 
 std::string findings_text(const boost::json::array& findings) {

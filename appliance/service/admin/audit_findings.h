@@ -12,6 +12,8 @@ namespace ph::admin {
 boost::json::array audit_findings(const boost::json::object& status);
 size_t count_unresolved(const boost::json::array& findings);
 /// Returns one line for each finding.
+/// Returns true if one of them is a loss, and not only data that no sum covers.
+bool has_unresolved_loss(const boost::json::array& findings);
 std::string findings_text(const boost::json::array& findings);
 
 }  // namespace ph::admin

@@ -29,6 +29,8 @@ void SourceCounts::settled(const Cursor& c, uint64_t from, const CounterRecord& 
   entry->add(tally::Count::sent, after.delivered - before.delivered);
   entry->add(tally::Count::filter, after.dropped - before.dropped);
   entry->add(tally::Count::dead_letter, after.dead_lettered - before.dead_lettered);
+  if (const uint64_t lines = after.delivered + after.dropped - before.delivered - before.dropped; lines > 0)
+    entry->line_bytes = tally::excess(c.settled, from) / lines;
   set_heads(*entry, c, from);
 }
 

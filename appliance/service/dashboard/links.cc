@@ -75,6 +75,7 @@ struct ShownLink {
   const RouteReport& route;
   bool member;
   bool rate_is_current;
+  std::string_view verdict;
 };
 
 json::value present_pace(const ShownLink& shown) {
@@ -106,6 +107,8 @@ constexpr Column<ShownLink> kLinkColumns[] = {
     {"age_seconds", "number", "", PH_VALUE(to_seconds(row.report.age_ms))},
     {"stale", "boolean", "Whether the reports have ended. Rate, lag and time to drain are then null.",
      PH_VALUE(is_stale(row.report))},
+    {"verdict", "missing|unknown|stale|on_the_way|complete?", "Of the path audit, for all events of the node.",
+     PH_VALUE_IF(!row.verdict.empty(), row.verdict)},
     {"waiting_bytes", "integer", "", PH_VALUE(row.route.waiting_bytes)},
     {"waiting_events", "integer", "Without the lines of files that are not read yet.",
      PH_VALUE(row.route.waiting_events)},
@@ -168,7 +171,7 @@ std::vector<RouteReport> route_reports(const admin::Status& status, Rates& rates
 }
 
 LinkRows link_rows(const std::vector<Report>& reports, const std::set<NodeId>& members,
-                   const RateIsCurrent& rate_is_current) {
+                   const RateIsCurrent& rate_is_current, const VerdictOf& verdict_of) {
   using Link = std::pair<const Report*, const RouteReport*>;
   std::vector<Link> all;
   for (const auto& [origin, report] : newest_reports(reports))
@@ -183,7 +186,8 @@ LinkRows link_rows(const std::vector<Report>& reports, const std::set<NodeId>& m
   for (const auto& [report, route] : all) {
     const bool member = members.contains(report->origin);
     const bool current = member || !rate_is_current || rate_is_current(report->name);
-    out.rows.push_back(row_json(kLinkColumns, {*report, *route, member, current}));
+    out.rows.push_back(
+        row_json(kLinkColumns, {*report, *route, member, current, verdict_of ? verdict_of(report->name) : ""}));
   }
   return out;
 }

@@ -41,9 +41,11 @@ struct LinkRows {
 };
 /// Returns false if this node no longer sees the events that the gateway with this name has reported.
 using RateIsCurrent = std::function<bool(const std::string& name)>;
+/// Returns the state of the path audit for the events of the gateway with this name; empty if it has none.
+using VerdictOf = std::function<std::string_view(const std::string& name)>;
 /// Returns a row for each route in the newest report of each origin. `members`: the origins in this cluster.
 LinkRows link_rows(const std::vector<link::Report>& reports, const std::set<NodeId>& members,
-                   const RateIsCurrent& rate_is_current = nullptr);
+                   const RateIsCurrent& rate_is_current = nullptr, const VerdictOf& verdict_of = nullptr);
 std::vector<http::Property> link_fields();
 
 }  // namespace ph::dashboard

@@ -150,8 +150,8 @@ json::object Overview::document() const {
       reports.push_back(std::move(report));
     }
   }
-  return row_json(kOverviewColumns,
-                  {parts_, loop_.wall_now(), nodes, link_rows(reports, members, parts_.rate_is_current), clients});
+  return row_json(kOverviewColumns, {parts_, loop_.wall_now(), nodes,
+                                     link_rows(reports, members, parts_.rate_is_current, parts_.verdict_of), clients});
 }
 
 std::vector<http::Property> Overview::document_fields() {

@@ -33,6 +33,7 @@ class Overview {
     std::function<bool()> has_quorum;
     port::Peers* peers = nullptr;  // null without a cluster
     std::function<bool(const std::string& gateway)> rate_is_current = nullptr;
+    std::function<std::string_view(const std::string& gateway)> verdict_of = nullptr;
   };
   using Done = std::function<void(const std::string& document)>;
 

@@ -21,8 +21,8 @@ using admin::error_json;
 using admin::json_text;
 
 // By the values of their enumerations.
-constexpr std::array<std::string_view, 7> kTroubleNames = {"silent",      "away",    "alarm",  "behind",
-                                                           "certificate", "differs", "revoked"};
+constexpr std::array<std::string_view, 9> kTroubleNames = {"silent",  "away",    "alarm",   "behind", "certificate",
+                                                           "differs", "revoked", "missing", "unknown"};
 constexpr std::array<std::string_view, 8> kOrderNames = {"name", "urgency",     "contact", "lag",
                                                          "disk", "certificate", "version", "site"};
 constexpr std::array<std::string_view, 3> kGroupingNames = {"site", "via", "version"};
@@ -158,7 +158,8 @@ void add_routes(http::Router& router, Registry& registry, RegistryStore& store, 
                   {{"search", "string", "A part of name or site in any case, or a pattern for names with *."},
                    {"state", "string", "\"online\", \"away\" or \"silent\"."},
                    {"trouble", "string",
-                    "\"silent\", \"away\", \"alarm\", \"behind\", \"certificate\", \"differs\" or \"revoked\"."},
+                    "\"silent\", \"away\", \"alarm\", \"behind\", \"certificate\", \"differs\", \"revoked\", "
+                    "\"missing\" or \"unknown\"."},
                    {"site", "string", ""},
                    {"via", "string", "Name of a relay; \"-\": none."},
                    {"version", "string", "\"-\": unknown."},

@@ -62,6 +62,14 @@ constexpr Column<GatewayRecord> kGatewayPlanColumns[] = {
     {"detail", "string", "The cause of a failure or delay.", PH_VALUE(row.detail)},
 };
 
+constexpr Column<Verdict> kGatewayVerdictColumns[] = {
+    {"state", "missing|unknown|stale|on_the_way|complete", "", PH_VALUE(row.state)},
+    {"intact", "boolean", "", PH_VALUE(row.intact)},
+    {"reason", "string", "", PH_VALUE(row.reason)},
+    {"on_the_way", "integer", "", PH_VALUE(row.on_the_way)},
+    {"missing", "integer", "", PH_VALUE(row.missing)},
+};
+
 struct ShownDifference {
   const Difference& of;
   Now now;
@@ -109,6 +117,8 @@ constexpr Column<Shown> kGatewayColumns[] = {
      PH_NESTED(kGatewayPlanColumns, row.of.record.serial == 0 ? nullptr : &row.of.record)},
     {"differences", "array", "Between its desired and its reported state.", differences_json,
      [] { return fields_of(kDifferenceColumns); }},
+    {"verdict", "object?", "Of the path audit, for all its events; null: none of them ends here.",
+     PH_NESTED(kGatewayVerdictColumns, row.of.record.verdict ? &*row.of.record.verdict : nullptr)},
     {"version", "string?", "null here and below: the gateway, or a relay on its way, is too old to report the value.",
      PH_VALUE(text_or_null(version_of(row.of)))},
     {"architecture", "string?", "", PH_VALUE_IF(row.state(), row.state()->architecture)},
@@ -142,6 +152,8 @@ constexpr Column<Group> kGroupColumns[] = {
     {"silent", "integer", "", PH_VALUE(row.silent)},
     {"revoked", "integer", "They count in no state.", PH_VALUE(row.revoked)},
     {"differing", "integer", "Gateways with a lasting difference.", PH_VALUE(row.differing)},
+    {"missing", "integer", "Gateways with this verdict of the path audit.", PH_VALUE(row.missing)},
+    {"unknown", "integer", "Likewise.", PH_VALUE(row.unknown)},
     {"alarmed", "integer", "Gateways with an alarm. This member and those below count online ones only.",
      PH_VALUE(row.alarmed)},
     {"behind", "integer", "Gateways with a lag above a minute.", PH_VALUE(row.behind)},

@@ -47,6 +47,7 @@ void GatewayRecords::renew(const Row& row) {
   const bool sends_nothing = row.report.state && row.totals.routes == 0;
   record.datacenter = !enrolment && sends_nothing && may_be_datacenter_ && may_be_datacenter_(row.name());
   add_plans(row, record);
+  if (verdict_of_) record.verdict = verdict_of_(row.report.origin);
   for (const Check& check : checks_) check(row, record.differences);
   for (Difference& each : record.differences) {
     const auto before = std::ranges::find(row.record.differences, each.kind, &Difference::kind);

@@ -27,6 +27,7 @@ class GatewayRecords {
   void add_check(Check check) { checks_.push_back(std::move(check)); }
   /// `test` tells if a name that has not enrolled can be that of a datacenter.
   void find_datacenters(std::function<bool(const std::string& name)> test) { may_be_datacenter_ = std::move(test); }
+  void find_verdicts(std::function<std::optional<Verdict>(const NodeId& origin)> of) { verdict_of_ = std::move(of); }
   /// Renews the records of the next rows. Call it once a second.
   void sweep();
   /// Renews the record of a row of the registry.
@@ -43,6 +44,7 @@ class GatewayRecords {
   port::Loop& loop_;
   std::vector<Check> checks_;
   std::function<bool(const std::string&)> may_be_datacenter_;
+  std::function<std::optional<Verdict>(const NodeId&)> verdict_of_;
   std::map<std::string, uint64_t> templated_;  // by group: the last rollout in which a member had a template
   std::string next_;                           // name at which the next sweep begins
 };

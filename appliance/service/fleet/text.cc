@@ -48,6 +48,12 @@ std::string alarms_cell(const Object& row) {
   return count == 0 ? "none" : count == 1 ? first : fmt::format("{} +{}", first, count - 1);
 }
 
+/// Returns a member of the verdict of the path audit; empty without one.
+std::string verdict_field(const Object& row, std::string_view key) {
+  return is_known(row, "verdict") && row.at("verdict").is_object() ? text_field(row.at("verdict").get_object(), key)
+                                                                   : "";
+}
+
 std::string state_cell(const Object& row) {
   return text_field(row, "enrolment") == "revoked" ? "revoked" : text_field(row, "state");
 }
@@ -64,15 +70,18 @@ std::string differences_cell(const Object& row) {
 int urgency(const Object* row) {
   const std::string state = state_cell(*row);
   if (state == "revoked") return -1;
+  if (verdict_field(*row, "state") == "missing") return 5;
   if (state != "online") return state == "silent" ? 4 : 3;
   if (number_field(*row, "alarms_count") > 0 || differences_cell(*row) != "none") return 2;
   return real_field(*row, "lag_seconds") > static_cast<double>(kBehindAfter / 1s) ? 1 : 0;
 }
 
-/// Returns the lines about a gateway whose row hides other gateways.
+/// Returns the lines about a gateway whose events are in doubt, or whose row hides other gateways.
 std::string notes_of(const Object& row) {
   const std::string name = printable(text_field(row, "name"));
   std::string out;
+  if (const std::string state = verdict_field(row, "state"); state == "missing" || state == "unknown")
+    out += fmt::format("{}: events of {}, {}\n", state, name, printable(verdict_field(row, "reason")));
   if (flag_field(row, "name_shared"))
     out += fmt::format("note: several nodes have the name {}; give each its own node.name\n", name);
   if (flag_field(row, "relays_refused"))

@@ -4,7 +4,6 @@
 #include <utility>
 
 #include "base/counted.h"
-#include "base/json_text.h"
 #include "service/tally/target_totals.h"
 
 namespace ph::tally {
@@ -25,7 +24,7 @@ void close_unverified(Finding& finding) {
 
 uint64_t surplus_of(const std::vector<Finding>& findings) {
   uint64_t events = 0;
-  for (const Finding& finding : findings) events += finding.surplus;
+  for (const Finding& finding : findings) events += finding.surplus + finding.doubt.surplus;
   return events;
 }
 
@@ -55,22 +54,15 @@ std::map<std::string, std::vector<const Row*>> alarm_subjects(std::string_view c
 
 }  // namespace
 
-std::string origin_name(const Row& row) {
-  return row.origin.empty() ? to_hex(origin_of(row.flow)) : row.origin;
-}
-
-std::string missing_text(const Row& row) {
-  const auto time = [](uint64_t ms) { return to_rfc3339(from_unix_ms(static_cast<int64_t>(ms))); };
-  return counted(row.missing, "event") + " missing, sent between " + time(row.from_ms) + " and " + time(row.to_ms);
-}
-
-Auditor::Auditor(Books& books, Records& records, port::Loop& loop, std::string node_name, TargetsOf targets_of)
+Auditor::Auditor(Books& books, Records& records, port::Loop& loop, std::string node_name, TargetsOf targets_of,
+                 SignOf sign_of)
     : books_(books),
       book_(books.book(Book::Kind::arrivals)),
       records_(records),
       loop_(loop),
       node_name_(std::move(node_name)),
-      targets_of_(std::move(targets_of)) {}
+      targets_of_(std::move(targets_of)),
+      signs_(std::move(sign_of)) {}
 
 // --- arrivals
 
@@ -78,7 +70,8 @@ Auditor::Arrivals& Auditor::arrivals_of(const Entry& entry) {
   const auto [at, is_new] = arrivals_.try_emplace(&entry);
   if (is_new) {
     at->second.ends_here = !targets_of_(category_of(entry.flow->flow)).here.empty();
-    at->second.recent.skip_recent(entry.newest_ms, loop_.now());
+    at->second.recent.skip(entry.newest_ms);
+    at->second.last_at = loop_.now();
   }
   return at->second;
 }
@@ -98,7 +91,8 @@ void Auditor::arrived(const event::Block& block, uint64_t events, port::TallySin
   books_.add_to_group(*entry, arrival == Arrival::adopted ? Count::adopted : Count::taken, events);
   if (arrival == Arrival::adopted || !arrivals.ends_here) return;
   books_.add_to_group(*entry, Count::stored, events);
-  if (runs_ >= kRunsMax) return arrivals.recent.skip_recent(accepted_ms, loop_.now());
+  arrivals.last_at = loop_.now();
+  if (runs_ >= kRunsMax) return arrivals.recent.skip(accepted_ms);
   const size_t before = arrivals.recent.runs();
   arrivals.recent.add(block.id, events, accepted_ms, loop_.now());
   runs_ += arrivals.recent.runs() - before;
@@ -142,15 +136,16 @@ std::optional<View> Auditor::view_of(const Flow& flow) {
     view.bounds.adopted = (*entry)[Count::adopted];
   if (view.tallies.empty() && view.stored + view.bounds.adopted == 0) return std::nullopt;
   for (Received& received : view.tallies) {
-    RecentArrivals& recent = arrivals_of(*entry).recent;
-    received.ahead = recent.ahead_of(received.tally.passed);
-    received.ahead.by_position = recent.places_all(received.tally.passed, loop_.now());
+    Arrivals& arrivals = arrivals_of(*entry);
+    received.ahead = arrivals.recent.ahead_of(received.tally.passed);
+    view.quiet = signs_.stamp(received, loop_.now(), books_.now_ms()).vouched() > arrivals.last_at;
   }
   for (const std::string& target : targets.here) {
     TargetTotals totals = totals_of(books_of(books_, std::span(&target, 1)), flow);
     view.lost = std::max(view.lost, totals.lost);
     if (totals.queued + sum(totals.drops) <= view.queued + sum(view.drops)) continue;
     view.queued = totals.queued;
+    view.dead_letters = totals.dead_letters;
     view.drops = std::move(totals.drops);
   }
   // A route that leads only to files has no queue whose totals would have the drops of its filters.
@@ -177,6 +172,11 @@ void Auditor::set_members(std::vector<View> views) {
 
 // --- comparisons
 
+void Auditor::change_flows_of(const std::string& origin) {
+  for (auto it = rows_.lower_bound(origin); it != rows_.end() && it->first.starts_with(origin); ++it)
+    changed_.insert(it->first);
+}
+
 void Auditor::changed(const Flow& flow) {
   const FlowRecord* const record = records_.find(flow);
   if (!record || !record->exit(Exit::kHere)) return;
@@ -185,8 +185,11 @@ void Auditor::changed(const Flow& flow) {
   if (record->tallies.empty()) return;
   const Hop& origin = record->tallies.back().tally.hops.front();
   if (first_tallies_.size() >= Books::kFlowsMax) first_tallies_.clear();
-  uint64_t& first_ms = first_tallies_[origin.name].try_emplace(origin.node, record->first_ms).first->second;
-  first_ms = std::min(first_ms, record->first_ms);
+  auto& named = first_tallies_[origin.name];
+  const auto [first, is_new] = named.try_emplace(origin.node, record->first_ms);
+  first->second = std::min(first->second, record->first_ms);
+  if (!is_new) return;
+  for (const auto& [other, first_ms] : named) change_flows_of(other);  // see is_replaced()
 }
 
 void Auditor::set_unproven(const Tally& tally, const std::string& sender) {
@@ -207,7 +210,7 @@ void Auditor::end_unproven(const Flow& flow, const std::string& sender) {
   if (!unproven_.empty() && unproven_.erase({flow, sender}) > 0) unproven_changed_ = true;
 }
 
-/// Two nodes may have one name, so this only turns "on the way" into "unknown".
+/// Two nodes may have one name, so this turns no row into "missing" or "complete".
 bool Auditor::is_replaced(const View& view) const {
   if (view.tallies.empty()) return false;
   const Tally& tally = view.tallies.back().tally;
@@ -217,13 +220,29 @@ bool Auditor::is_replaced(const View& view) const {
          });
 }
 
-bool Auditor::is_steady() {
+/// Marks the flows whose rows have changed by a sign of life, by its absence, or by a step of this node's clock.
+void Auditor::note_time() {
   constexpr std::chrono::milliseconds kClockStepMin = 2s;
   const Instant now = loop_.now();
   const WallTime wall = loop_.wall_now();
   const auto passed = std::chrono::floor<std::chrono::milliseconds>(now - std::exchange(clocks_read_at_, now));
-  if (std::chrono::abs(wall - std::exchange(wall_then_, wall) - passed) >= kClockStepMin) steady_since_ = now;
-  return now - steady_since_ >= std::chrono::milliseconds(kLastingMs);
+  std::vector<std::string> origins = signs_.update(now);
+  const bool stepped = std::chrono::abs(wall - std::exchange(wall_then_, wall) - passed) >= kClockStepMin;
+  if (stepped || std::ranges::count(origins, "") > 0) origins = {""};
+  for (const std::string& origin : origins) change_flows_of(origin);
+}
+
+void Auditor::add_presence(Row& row, bool replaced) {
+  const SignsOfLife::Node* const origin = signs_.find(origin_of(row.flow));
+  if (!origin) return;
+  const bool heard = origin->last.at != Instant::min();
+  if (heard) row.heard_ms = excess(books_.now_ms(), static_cast<uint64_t>((loop_.now() - origin->last.at) / 1ms));
+  const FlowRecord* const record = records_.find(row.flow);
+  const bool retired = origin->last.retired || (record && record->retired && (origin->last.down || origin->overdue));
+  if (record && record->retired != retired) records_.change(row.flow).retired = retired;
+  row.retired = (retired && row.missing + row.unconfirmed == 0) || (replaced && row.state == State::stale);
+  // Only the time of its tally vouches for this row, and no sign will report the end of that.
+  if (origin->overdue && row.state > State::stale) changed_.insert(row.flow);
 }
 
 std::optional<Row> Auditor::compare_flow(const Flow& flow, const std::vector<const View*>& others) {
@@ -235,11 +254,19 @@ std::optional<Row> Auditor::compare_flow(const Flow& flow, const std::vector<con
   if (own) add(*own);
   for (const View* view : others) add(*view);
   if (const auto members = members_.find(flow); members != members_.end())
-    for (const View& view : members->second) add(view);
+    for (View& view : members->second) {
+      for (Received& received : view.tallies) signs_.stamp(received, loop_.now(), books_.now_ms());  // it may be old
+      add(view);
+    }
   if (views.empty()) return std::nullopt;
   std::vector<Finding> findings = views.front()->findings;
-  Row row = compare(views, findings,
-                    {books_.now_ms(), is_replaced(*views.front()), adoption_adds_up(category_of(flow)), is_steady()});
+  const bool replaced = is_replaced(*views.front());
+  Row row = compare(views, findings, {books_.now_ms(), replaced, adoption_adds_up(category_of(flow))});
+  add_presence(row, replaced);
+  if (own)
+    for (const Received& received : own->tallies)
+      if (received.tally.passed.sent == row.agreed)
+        arrivals_of(*book_.find(flow)).recent.confirm(received.tally.passed);
   if (own && findings != own->findings) {
     // A surplus that a crash erased would hide the next loss.
     const bool urgent = row.missing + row.unconfirmed > 0 || surplus_of(findings) != surplus_of(own->findings);
@@ -250,6 +277,7 @@ std::optional<Row> Auditor::compare_flow(const Flow& flow, const std::vector<con
 
 void Auditor::update() {
   forget_arrivals(loop_.now() - RecentArrivals::kKept);
+  note_time();
   if (!std::exchange(unproven_changed_, false) && changed_.empty()) return;
   compare_changed();
   if (sum_up_adoption()) compare_changed();
@@ -294,12 +322,18 @@ std::vector<Row> Auditor::compare_all(const std::vector<View>& others) {
   for (const View& view : others) shared[view.flow].push_back(&view);
   std::vector<Row> out;
   for (const auto& [flow, views] : shared) out.push_back(*compare_flow(flow, views));
-  for (const auto& [flow, row] : rows_)
-    if (shared.contains(flow) || row.state == State::on_the_way) changed_.insert(flow);  // see is_replaced()
+  for (const auto& [flow, views] : shared) changed_.insert(flow);
   update();
   for (const auto& [flow, row] : rows_)
     if (!shared.contains(flow)) out.push_back(row);
   for (const auto& [key, row] : unproven_) out.push_back(row);
+  return out;
+}
+
+std::optional<Row> Auditor::verdict_of(ByteView origin) const {
+  std::optional<Row> out;
+  for (auto it = rows_.lower_bound(Flow(origin)); it != rows_.end() && it->first.starts_with(origin); ++it)
+    add_flow(out, it->second);
   return out;
 }
 

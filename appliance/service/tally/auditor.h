@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "core/tally/comparison.h"
+#include "core/tally/signs_of_life.h"
 #include "port/tallies.h"
 #include "service/events/condition.h"
 #include "service/tally/records.h"
@@ -37,7 +38,8 @@ class Auditor {
   static constexpr size_t kAlarmsMax = 20;      // one more stands for all further origins
 
   /// The referenced objects outlive the auditor.
-  Auditor(Books& books, Records& records, port::Loop& loop, std::string node_name, TargetsOf targets_of);
+  Auditor(Books& books, Records& records, port::Loop& loop, std::string node_name, TargetsOf targets_of,
+          SignOf sign_of);
 
   void arrived(const event::Block& block, uint64_t events, port::TallySink::Arrival arrival);
   void changed(const Flow& flow);
@@ -56,6 +58,8 @@ class Auditor {
   std::vector<Row> compare_all(const std::vector<View>& others = {});
   /// Returns the results of the last update().
   const std::map<Flow, Row>& rows() const { return rows_; }
+  /// Returns their sum for one origin; nullopt if it has no verdict.
+  std::optional<Row> verdict_of(ByteView origin) const;
   /// Returns the number of times since the start that a flow had no room.
   uint64_t refused() const { return books_.refused(); }
 
@@ -68,16 +72,19 @@ class Auditor {
   struct Arrivals {
     bool ends_here = false;
     RecentArrivals recent;
+    Instant last_at{};
   };
   Arrivals& arrivals_of(const Entry& entry);
   void forget_arrivals(Instant before);
   std::optional<View> view_of(const Flow& flow);
+  void change_flows_of(const std::string& origin);
   void compare_changed();
   /// Returns true if rows have to be compared again.
   bool sum_up_adoption();
   bool adoption_adds_up(ByteView category) const { return adopted_arrived_.contains(category); }
   bool is_replaced(const View& view) const;
-  bool is_steady();
+  void note_time();
+  void add_presence(Row& row, bool replaced);
   std::optional<Row> compare_flow(const Flow& flow, const std::vector<const View*>& others);
 
   Books& books_;
@@ -86,6 +93,7 @@ class Auditor {
   port::Loop& loop_;
   const std::string node_name_;
   const TargetsOf targets_of_;
+  SignsOfLife signs_;
   std::map<const Entry*, Arrivals> arrivals_;
   std::set<Arrivals*> with_runs_;
   size_t runs_ = 0;
@@ -99,14 +107,8 @@ class Auditor {
   std::set<Flow> alarmed_;
   std::set<std::string, std::less<>> adopted_arrived_;  // categories, as in Circumstances
   bool any_changed_ = false;
-  Instant steady_since_ = loop_.now();
-  Instant clocks_read_at_ = steady_since_;
+  Instant clocks_read_at_ = loop_.now();
   WallTime wall_then_ = loop_.wall_now();
 };
-
-/// Returns the name of the origin, or else its id.
-std::string origin_name(const Row& row);
-/// Returns "3 events missing, sent between ... and ...".
-std::string missing_text(const Row& row);
 
 }  // namespace ph::tally

@@ -4,15 +4,12 @@
 #include <array>
 #include <tuple>
 
-#include "base/counted.h"
 #include "base/json_text.h"
 #include "base/metrics.h"
-#include "codec/json/read.h"
+#include "base/printable.h"
 #include "service/admin/columns.h"
 #include "service/admin/json_text.h"
 #include "service/admin/prometheus.h"
-#include "service/admin/text_table.h"
-#include "service/tally/auditor.h"
 
 namespace ph::tally {
 namespace {
@@ -26,7 +23,7 @@ struct Outcome {
 };
 constexpr std::array kOutcomes = {
     Outcome{"arrived", &Row::arrived, "Stored or delivered by the audited receivers."},
-    Outcome{"on_the_way", &Row::on_the_way, "Queued or in flight."},
+    Outcome{"on_the_way", &Row::on_the_way, "Queued, in flight, or not read yet."},
     Outcome{"dropped", &Row::dropped, "Dropped by a policy; see drops."},
     Outcome{"elsewhere", &Row::elsewhere, "Sent while the routes did not lead here."},
     Outcome{"missing", &Row::missing, "Lost."},
@@ -57,35 +54,63 @@ constexpr admin::Column<Row::Drop> kPathDropColumns[] = {
     {"events", "integer", "", PH_VALUE(row.events)},
 };
 
-constexpr admin::Column<Row> kPathColumns[] = {
+constexpr admin::Column<Row::Wait> kPathWaitColumns[] = {
+    {"node", "string", "", PH_VALUE(row.node)},
+    {"events", "integer", "", PH_VALUE(row.events)},
+    {"dead_letters", "integer", "Events that wait for a retry. They are part of dropped.", PH_VALUE(row.dead_letters)},
+};
+
+/// Of a flow, and of all flows of an origin.
+constexpr admin::Column<Row> kVerdictColumns[] = {
     {"origin", "string", "Name of the node that took the events; without a tally, its id.", PH_VALUE(origin_name(row))},
     {"origin_id", "string", "", PH_VALUE(to_hex(origin_of(row.flow)))},
-    {"category", "string", "", PH_VALUE(category_of(row.flow))},
-    {"state", "missing|unknown|on_the_way|complete", "missing, unknown, on_the_way or complete.",
+    {"state", "missing|unknown|stale|on_the_way|complete", "missing, unknown, stale, on_the_way or complete.",
      PH_VALUE(name_of(row.state))},
-    {"reason", "string", "The state in words.", PH_VALUE(row.missing > 0 ? missing_text(row) : row.reason)},
+    {"intact", "boolean", "false: a period has lost events or is unknown, or more than filters have dropped events.",
+     PH_VALUE(row.intact)},
+    {"complete_until", "string?", "The state complete covers the events before this time, on the clock of this node.",
+     PH_VALUE(time_or_null(row.until_ms))},
+    {"", "object", "", outcomes_object, outcome_fields},
+    {"lost", "integer", "The part of resolved that was missing.", PH_VALUE(row.lost())},
+    {"unread_bytes", "integer", "Size of the lines that wait in source files. They are not taken yet.",
+     PH_VALUE(row.unread_bytes)},
+};
+
+constexpr admin::Column<Row> kOriginColumns[] = {
+    {"", "object", "", PH_NESTED(kVerdictColumns, row)},
+    {"reason", "string", "The worst category, and its state in words.", PH_VALUE(row.reason)},
+};
+
+constexpr admin::Column<Row> kPathColumns[] = {
+    {"", "object", "", PH_NESTED(kVerdictColumns, row)},
+    {"category", "string", "", PH_VALUE(category_of(row.flow))},
+    {"reason", "string", "The state and the closed periods in words.", PH_VALUE(explain(row))},
     {"taken", "integer?", "Events that the origin had taken at its last tally, or that have arrived since.",
      PH_VALUE(row.taken)},
-    {"", "object", "", outcomes_object, outcome_fields},
     {"unverified", "integer", "The part of resolved that an operator has closed while it was unknown.",
      PH_VALUE(row.unverified)},
     {"surplus", "integer", "Arrived events that the origin does not count, such as duplicates.", PH_VALUE(row.surplus)},
-    {"unread_bytes", "integer", "Size of the lines that wait in source files. They are not taken yet.",
-     PH_VALUE(row.unread_bytes)},
+    {"unread_events", "integer", "Estimated number of the unread lines; part of on_the_way.",
+     PH_VALUE(row.unread_events)},
     {"vanished_bytes", "integer", "Size of the lines that were deleted before the origin could take them.",
      PH_VALUE(row.vanished_bytes)},
     {"tally_at", "string?", "Time of the last tally, on the clock of the origin.",
      PH_VALUE(time_or_null(row.tally_ms))},
     {"compared_at", "string?", "The last comparison covers the events that the origin had sent by this time.",
      PH_VALUE(time_or_null(row.compared_ms))},
-    {"missing_from", "string?", "The origin took the missing events after this time.",
+    {"missing_from", "string?", "The origin took the missing or lost events after this time.",
      PH_VALUE(time_or_null(row.from_ms))},
     {"missing_until", "string?", "It sent them before this time.", PH_VALUE(time_or_null(row.to_ms))},
+    {"since_at", "string?", "End of the last closed period. The state covers the later events.",
+     PH_VALUE(time_or_null(std::max(row.closed_ms, row.missing == 0 ? row.to_ms : 0)))},
+    {"heard_at", "string?", "Last sign of life of the origin.", PH_VALUE(time_or_null(row.heard_ms))},
+    {"waiting", "array", "", PH_NESTED(kPathWaitColumns, row.waiting)},
     {"drops", "array", "", PH_NESTED(kPathDropColumns, row.drops)},
 };
 
 struct PathReport {
   const std::vector<Row>& rows;
+  size_t origins;
   uint64_t missing;
   const std::vector<std::string>& unreachable;
 };
@@ -93,56 +118,41 @@ struct PathReport {
 constexpr admin::Column<PathReport> kPathReportColumns[] = {
     {"state", "string", "The worst state of all rows; unknown if there is none.",
      PH_VALUE(name_of(row.rows.empty() ? State::unknown : row.rows.front().state))},
+    {"intact", "boolean", "Whether all rows are.", PH_VALUE(std::ranges::all_of(row.rows, &Row::intact))},
     {"missing", "integer", "The sum of all rows.", PH_VALUE(row.missing)},
     {"count", "integer", "The number of rows, with those beyond the limit.", PH_VALUE(row.rows.size())},
     {"unreachable", "string[]", "Members of the cluster that have not answered.", PH_VALUE(row.unreachable)},
-    // The last one. rows_document() fills it as text.
+    {"origins_count", "integer", "", PH_VALUE(row.origins)},
+    // The last two. rows_document() fills them as text.
+    {"origins", "array", "The sum of the rows of each origin, the worst first.", PH_VALUE(json::array()),
+     [] { return fields_of(kOriginColumns); }},
     {"data", "array", "A row for each origin and category, the worst states first.", PH_VALUE(json::array()),
      [] { return fields_of(kPathColumns); }},
 };
 
-void append_notes(std::string& out, const json::object& row) {
-  const auto note = [&](const std::string& text) {
-    out += printable(text_field(row, "origin") + ", " + text_field(row, "category") + ": " + text) + "\n";
-  };
-  const auto note_events = [&](std::string_view field, const char* text) {
-    if (number_field(row, field) > 0) note(counted(number_field(row, field), "event") + text);
-  };
-  if (!text_field(row, "reason").empty()) note(text_field(row, "reason"));
-  for_each_object(row, "drops", [&](const json::object& drop) {
-    note(counted(number_field(drop, "events"), "event") + " dropped at " + text_field(drop, "node") + " (" +
-         text_field(drop, "policy") + ")");
-  });
-  if (const uint64_t bytes = number_field(row, "vanished_bytes"); bytes > 0)
-    note("LOST before the origin took them: " + counted(bytes, "byte") + " of source files");
-  note_events("elsewhere", " sent while the routes did not lead here");
-  if (const uint64_t lost = excess(number_field(row, "resolved"), number_field(row, "unverified")); lost > 0)
-    note(counted(lost, "event") + " lost earlier, and resolved by an operator");
-  note_events("unverified", " closed as unverified by an operator");
-  note_events("unknown", " without an answer; `posthouse alarms resolve events_unconfirmed` closes them as unverified");
-  if (text_field(row, "state") != "unknown") note_events("surplus", " more than the origin has counted");
-}
-
-std::string conclusion(const json::object& document) {
-  const std::string state = text_field(document, "state");
-  if (number_field(document, "count") == 0)
-    return "nothing to compare: no such events have come from another node to a target here";
-  if (state == "missing") return "MISSING: " + counted(number_field(document, "missing"), "event");
-  if (state == "unknown") return "no loss found, but the answer is unknown for some events";
-  return std::string("no taken event is missing, up to the last tally of each origin") +
-         (state == "complete" ? "" : "; some events are on the way");
-}
-
 }  // namespace
 
 std::string rows_document(std::vector<Row> rows, size_t limit, const std::vector<std::string>& unreachable) {
-  std::ranges::sort(rows, {}, [](const Row& row) { return std::tie(row.state, row.origin, row.flow); });
+  const auto order = [](const Row& row) { return std::tie(row.state, row.intact, row.origin, row.flow); };
+  std::erase_if(rows, [](const Row& row) { return row.retired; });
+  std::ranges::sort(rows, {}, order);
   uint64_t missing = 0;
-  for (const Row& row : rows) missing += row.missing;
+  std::map<ByteView, std::optional<Row>> sums;
+  for (const Row& row : rows) {
+    missing += row.missing;
+    add_flow(sums[origin_of(row.flow)], row);
+  }
+  std::vector<const Row*> origins;
+  for (const auto& [id, sum] : sums)
+    if (sum) origins.push_back(&*sum);
+  std::ranges::sort(origins, {}, [&](const Row* row) { return order(*row); });
   // As an object, a row takes five times the memory of its text.
-  std::string text = row_text(kPathReportColumns, {rows, missing, unreachable});
-  PH_ASSERT(text.ends_with("[]}"), "the rows are the last member");
-  text.resize(text.size() - 2);
+  std::string text = row_text(kPathReportColumns, {rows, origins.size(), missing, unreachable});
+  constexpr std::string_view kBetween = R"(],"data":[)";
+  text.resize(text.rfind(kBetween));
+  for (size_t i = 0; i < std::min(origins.size(), limit); ++i)
+    text.append(i == 0 ? "" : ",").append(row_text(kOriginColumns, *origins[i]));
+  text += kBetween;
   for (size_t i = 0; i < std::min(rows.size(), limit); ++i)
     text.append(i == 0 ? "" : ",").append(row_text(kPathColumns, rows[i]));
   text += "]}";
@@ -153,58 +163,44 @@ std::vector<http::Property> rows_document_help() {
   return fields_of(kPathReportColumns);
 }
 
-Result<std::string> rows_text(std::string_view document) {
-  const json::value parsed = parse_json(document);
-  if (!parsed.is_object()) return fail(admin::errors::malformed, "the answer of the node is no JSON object");
-  admin::TextTable table({"origin", "category", "last tally", "taken", "arrived", "on the way", "dropped", "missing"});
-  std::string out, notes;
-  for_each_object(parsed.get_object(), "data", [&](const json::object& row) {
-    const std::string tally_at = text_field(row, "tally_at");
-    const auto number = [&](std::string_view field) { return std::to_string(number_field(row, field)); };
-    table.add({text_field(row, "origin"), text_field(row, "category"), tally_at.empty() ? "none" : tally_at,
-               tally_at.empty() ? "unknown" : number("taken"), number("arrived"), number("on_the_way"),
-               number("dropped"), text_field(row, "state") == "unknown" ? "unknown" : number("missing")});
-    append_notes(notes, row);
-  });
-  if (const json::value* const members = parsed.get_object().if_contains("unreachable"); members && members->is_array())
-    for (const json::value& name : members->get_array())
-      notes += "no answer from the member " + printable(json::serialize(name)) + " of the cluster\n";
-  if (!table.empty()) table.print(out, 3);
-  return out + notes + conclusion(parsed.get_object()) + "\n";
-}
-
 std::string rows_metrics(const std::map<Flow, Row>& rows) {
-  struct Sums {
-    uint64_t taken = 0;
-    std::array<uint64_t, kOutcomes.size()> outcomes{};
-  };
-  std::map<std::string, Sums> origins;
-  uint64_t missing = 0, unknown = 0;
+  std::map<std::string, std::optional<Row>> origins;
+  uint64_t missing = 0, unknown = 0, stale = 0;
   for (const auto& [flow, row] : rows) {
-    Sums& sums = origins[admin::escaped_label(printable(origin_name(row)))];
-    sums.taken += row.taken.value_or(0);
-    for (size_t i = 0; i < kOutcomes.size(); ++i) sums.outcomes[i] += row.*kOutcomes[i].member;
+    if (row.retired) continue;
+    add_flow(origins[admin::escaped_label(printable(origin_name(row)))], row);
     missing += row.missing;
     unknown += row.state == State::unknown ? 1 : 0;
+    stale += row.state == State::stale ? 1 : 0;
   }
-  std::string out;
-  const auto describe = [&out](const MetricFamily& family) {
-    out += fmt::format("# HELP posthouse_{0} {1}\n# TYPE posthouse_{0} gauge\n", family.name, family.help);
+  std::string events, verdicts;
+  for (const auto& [name, origin] : origins) {
+    constexpr std::string_view kSample = "posthouse_path_{}{{origin=\"{}\",state=\"{}\"}} {}\n";
+    if (!origin) continue;
+    verdicts += fmt::format(kSample, "verdict", name, name_of(origin->state), 1);
+    events += fmt::format(kSample, "events", name, "taken", origin->taken.value_or(0));
+    for (const Outcome& outcome : kOutcomes)
+      if (*origin.*outcome.member > 0)
+        events += fmt::format(kSample, "events", name, outcome.name, *origin.*outcome.member);
+  }
+  const auto head = [](const MetricFamily& family) {
+    return fmt::format("# HELP posthouse_{0} {1}\n# TYPE posthouse_{0} gauge\n", family.name, family.help);
   };
-  describe(
-      MetricFamily{"path_missing_events", "Events of all origins that the path audit misses, without resolved ones."});
-  out += fmt::format("posthouse_path_missing_events {}\n", missing);
-  describe(MetricFamily{"path_unknown_rows", "Pairs of origin and category for which the path audit has no answer."});
-  out += fmt::format("posthouse_path_unknown_rows {}\n", unknown);
-  describe(MetricFamily{"path_events",
-                        "Events by origin and state: taken, and the numbers of the path audit that are not 0."});
-  for (const auto& [origin, sums] : origins) {
-    constexpr std::string_view kSample = "posthouse_path_events{{origin=\"{}\",state=\"{}\"}} {}\n";
-    out += fmt::format(kSample, origin, "taken", sums.taken);
-    for (size_t i = 0; i < kOutcomes.size(); ++i)
-      if (sums.outcomes[i] > 0) out += fmt::format(kSample, origin, kOutcomes[i].name, sums.outcomes[i]);
-  }
-  return out;
+  const auto gauge = [&](const MetricFamily& family, uint64_t value) {
+    return head(family) + fmt::format("posthouse_{} {}\n", family.name, value);
+  };
+  return gauge(MetricFamily{"path_missing_events",
+                            "Events of all origins that the path audit misses, without resolved ones."},
+               missing) +
+         gauge(
+             MetricFamily{"path_unknown_rows", "Pairs of origin and category for which the path audit has no answer."},
+             unknown) +
+         gauge(MetricFamily{"path_stale_rows", "Pairs of origin and category whose origin or relay is silent."},
+               stale) +
+         head(MetricFamily{"path_events",
+                           "Events by origin and state: taken, and the numbers of the path audit that are not 0."}) +
+         events + head(MetricFamily{"path_verdict", "1 for each origin, with the state of its worst category."}) +
+         verdicts;
 }
 
 }  // namespace ph::tally

@@ -1,4 +1,4 @@
-// The results of the path audit as JSON, as text for a terminal, and as metrics.
+// The results of the path audit as JSON and as metrics.
 #pragma once
 
 #include <map>
@@ -7,8 +7,7 @@
 #include <string_view>
 #include <vector>
 
-#include "base/result.h"
-#include "core/tally/comparison.h"
+#include "core/tally/verdict.h"
 #include "service/http/router.h"
 
 namespace ph::tally {
@@ -19,8 +18,6 @@ inline constexpr std::string_view kViewsPath = "/api/v5/audit/path/views";
 /// Lists the rows that need attention first, at most `limit`. The totals are those of all rows.
 std::string rows_document(std::vector<Row> rows, size_t limit, const std::vector<std::string>& unreachable);
 std::vector<http::Property> rows_document_help();
-/// Errors: admin.malformed.
-Result<std::string> rows_text(std::string_view document);
 /// Sums the categories of each origin, to bound the number of series.
 std::string rows_metrics(const std::map<Flow, Row>& rows);
 

@@ -104,7 +104,9 @@ Hop Outbox::make_hop(const Flow& flow, const TargetTotals& totals) const {
           .queued = totals.queued,
           .drops = totals.drops,
           .bounds = exit.bounds,
-          .former_onward = history().former_onward};
+          .former_onward = history().former_onward,
+          .dead_letters = totals.dead_letters,
+          .line_bytes = totals.line_bytes};
   if (totals.sent > 0 && (history().uncounted || exit.untraced_periods != history().untraced_periods)) {
     const Entry* const arrived = arrivals_.find(flow);
     hop.bounds.untraced = totals.sent;
@@ -120,8 +122,13 @@ void Outbox::offer_own(const Flow& flow) {
   Hop hop = make_hop(flow, totals);
   hop.sent += totals.lost;
   Slot& slot = slots_[flow][""];
-  slot.offered = peer::pack(
-      Watermark{now_ms, hop.sent, std::min(totals.whole_before_ms, now_ms + 1), totals.heads, {}, history().runs});
+  slot.offered = peer::pack(Watermark{now_ms,
+                                      hop.sent,
+                                      std::min(totals.whole_before_ms, now_ms + 1),
+                                      totals.heads,
+                                      {},
+                                      history().runs,
+                                      totals.set_aside});
   slot.tally = encode(Tally{.category = std::string(category_of(flow)),
                             .since_ms = std::min(totals.since_ms, now_ms),
                             .active_ms = totals.active_ms,

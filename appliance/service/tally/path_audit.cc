@@ -26,7 +26,7 @@ PathAudit::PathAudit(Parts parts)
     : parts_(std::move(parts)),
       arrivals_(parts_.books.book(Book::Kind::arrivals)),
       records_(parts_.loop, parts_.committer),
-      auditor_(parts_.books, records_, parts_.loop, parts_.node_name, parts_.targets_of),
+      auditor_(parts_.books, records_, parts_.loop, parts_.node_name, parts_.targets_of, parts_.sign_of),
       timer_(parts_.loop.make_timer()) {}
 
 Result<std::unique_ptr<PathAudit>> PathAudit::open(Parts parts) {
@@ -34,6 +34,7 @@ Result<std::unique_ptr<PathAudit>> PathAudit::open(Parts parts) {
   std::unique_ptr<PathAudit> out(new PathAudit(std::move(parts)));
   PH_TRY(out->records_.load(out->parts_.store, out->parts_.books));
   out->open_outboxes();
+  out->note_dead_letters();
   for (const auto& [flow, entries] : out->parts_.books.flows()) {
     out->set_exits(flow);
     out->distribute(flow);
@@ -93,6 +94,16 @@ void PathAudit::set_exits(const Flow& flow) {
     if (std::exchange(exit.routed, routed.contains(exit.upstream)) || !exit.routed) continue;
     exit.bounds.elsewhere = 0;
     exit.bounds.add(events_so_far(arrivals_.find(flow), record));
+  }
+}
+
+void PathAudit::note_dead_letters() {
+  std::map<std::string, uint64_t> letters = parts_.dead_letters();
+  for (const auto& [prefix, known] : parts_.books.all()) {
+    if (known.has_letters == (letters[known.queue()] > 0)) continue;
+    Book& book = parts_.books.book(known.kind(), known.queue(), known.target());
+    book.has_letters = !book.has_letters;
+    for (const auto& [flow, entry] : book.entries()) book.touch(entry);
   }
 }
 
@@ -214,6 +225,7 @@ void PathAudit::tick() {
   if (!send_) return;
   for (const auto& [prefix, book] : parts_.books.all())
     if (book.source.refresh) book.source.refresh();
+  note_dead_letters();
   distribute_changes();
   for (Outbox& outbox : outboxes_) outbox.update(parts_.loop.now());
   send_();

@@ -30,6 +30,8 @@ class PathAudit final : public port::TallySink {
     std::vector<port::EventSource*> sources;
     TargetsOf targets_of;
     uint32_t run = 1;  // random
+    SignOf sign_of;
+    std::function<std::map<std::string, uint64_t>()> dead_letters;  // on disk, by route
   };
   /// Requires that all sources have their books. Errors: of the store.
   static Result<std::unique_ptr<PathAudit>> open(Parts parts);
@@ -62,6 +64,7 @@ class PathAudit final : public port::TallySink {
   std::optional<Bounds>& adopted_of(const Flow& flow, ByteView sender);
   void note_predecessor(const Tally& first, uint64_t taken);
   void set_exits(const Flow& flow);
+  void note_dead_letters();
   void distribute(const Flow& flow);
   void distribute_changes();
 

@@ -26,7 +26,19 @@ struct AuditedNode {
     books->load(store).value();
     sent = &books->book(Book::Kind::files, "all", "up");
     const auto targets_of = [this](std::string_view) -> const RouteTargets& { return targets; };
-    audit = PathAudit::open({*books, loop, store, committer, "node", {{"up", {"dc:1"}}}, {}, targets_of}).value();
+    const auto sign_of = [this](ByteView, const std::string&) { return Sign{.at = std::min(loop.now(), silent_from)}; };
+    audit = PathAudit::open({*books,
+                             loop,
+                             store,
+                             committer,
+                             "node",
+                             {{"up", {"dc:1"}}},
+                             {},
+                             targets_of,
+                             1,
+                             sign_of,
+                             [] { return std::map<std::string, uint64_t>(); }})
+                .value();
     audit->start([] {});
   }
 
@@ -37,6 +49,7 @@ struct AuditedNode {
   commit::Committer committer{loop, disk, store};
   RouteTargets targets{.here = {"files"}, .files = true};
   std::optional<Books> books;
+  Instant silent_from = Instant::max();
   Book* sent = nullptr;
   std::unique_ptr<PathAudit> audit;
 };
@@ -52,7 +65,8 @@ struct PathAuditTest : testing::Test {
     edge.sent->entry(edge.id.bytes(), category)->add(Count::sent, events);
   }
   void arrive(const std::string& category, uint64_t events) {
-    dc.audit->arrived({.category = category, .id = {edge.id}}, events, PathAudit::Arrival::stored);
+    dc.audit->arrived({.category = category, .id = {edge.id}, .accepted_at = loop.wall_now()}, events,
+                      PathAudit::Arrival::stored);
   }
   /// Returns the bytes of the tallies.
   size_t pass(int seconds) {
@@ -87,6 +101,21 @@ TEST_F(PathAuditTest, a_steady_flow_costs_one_tally_in_an_interval_and_a_quiet_o
   const auto syncs = edge.store.syncs + dc.store.syncs;
   EXPECT_EQ(pass(3600), 0U);
   EXPECT_EQ(edge.store.syncs + dc.store.syncs, syncs);
+}
+
+TEST_F(PathAuditTest, signs_of_life_vouch_for_a_quiet_flow) {
+  send("orders", 1);
+  arrive("orders", 1);
+  pass(3600);
+  EXPECT_GT(row("orders").until_ms, dc.books->now_ms() - 30'000);
+  dc.silent_from = loop.now();
+  pass(130);
+  EXPECT_EQ(row("orders").state, State::stale);
+  dc.silent_from = Instant::max();
+  pass(5);
+  EXPECT_EQ(row("orders").state, State::stale) << "a tally may still follow the first sign";
+  pass(5);
+  EXPECT_EQ(row("orders").state, State::complete);
 }
 
 TEST_F(PathAuditTest, events_of_a_failed_commit_have_not_arrived) {

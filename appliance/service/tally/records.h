@@ -35,7 +35,8 @@ struct FlowRecord {
   std::vector<Finding> findings;
   uint64_t first_ms = 0;   // when the first tally came
   uint64_t inherited = 0;  // as in Hop
-  PH_FIELDS(exits, tallies, findings, first_ms, peer::kMayEnd, inherited)
+  bool retired = false;    // outlasts the row of the origin in the fleet
+  PH_FIELDS(exits, tallies, findings, first_ms, peer::kMayEnd, inherited, retired)
 
   /// Returns null if the flow was never routed there.
   const Exit* exit(uint64_t upstream) const;

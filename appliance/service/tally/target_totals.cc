@@ -20,7 +20,9 @@ void add_waiting(TargetTotals& to, const Book& book, const Entry& entry, const F
   }
   to.queued += queued;
   if (book.source.orphaned) to.orphaned += queued;
+  if (book.source.parks && book.source.parks()) to.set_aside += queued;
   to.unread_bytes += entry.unread_bytes;
+  if (entry.unread_bytes > 0) to.line_bytes = entry.line_bytes;
   // Only a spool has `newest_ms`, because only a spool sends in the order of time.
   if (queued + entry.unread_bytes > 0 && !book.source.orphaned)
     to.whole_before_ms = std::min(to.whole_before_ms, entry.newest_ms);
@@ -60,10 +62,12 @@ TargetTotals totals_of(std::span<const Book* const> books, const Flow& flow) {
   TargetTotals out{.drops = Drops(kPolicies.size())};
   out.repeats = spools_overlap(books, flow);
   uint64_t retried = 0;
+  bool has_letters = false;
   for (const Book* book : books) {
     const Entry* const entry = book->find(flow);
     add_waiting(out, *book, entry ? *entry : Entry(), flow);
     if (!entry) continue;
+    has_letters = has_letters || book->has_letters;
     out.sent += (*entry)[Count::sent];
     out.lost += (*entry)[Count::lost];
     out.vanished_bytes += (*entry)[Count::vanished_bytes];
@@ -82,6 +86,8 @@ TargetTotals totals_of(std::span<const Book* const> books, const Flow& flow) {
   if (std::ranges::count_if(books, has_heads) > 1) out.heads.clear();
   uint64_t& dead_letters = out.drops[static_cast<size_t>(Count::dead_letter)];
   dead_letters = excess(dead_letters, retried);
+  out.set_aside += dead_letters;
+  out.dead_letters = has_letters ? dead_letters : 0;
   while (!out.drops.empty() && out.drops.back() == 0) out.drops.pop_back();
   return out;
 }

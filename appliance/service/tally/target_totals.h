@@ -16,6 +16,9 @@ struct TargetTotals {
   uint64_t queued = 0;
   uint64_t orphaned = 0;  // part of `queued`
   uint64_t unread_bytes = 0;
+  uint64_t line_bytes = 0;    // as in Hop
+  uint64_t dead_letters = 0;  // as in Hop
+  uint64_t set_aside = 0;     // as in Watermark
   uint64_t vanished_bytes = 0;
   Drops drops;
   uint64_t since_ms = UINT64_MAX;

@@ -60,6 +60,7 @@ struct Entry {
   uint64_t duplicate_ms = 0;  // as `newest_ms`, for the duplicates since the start
   uint64_t in_flight = 0;     // of source files
   uint64_t unread_bytes = 0;
+  uint64_t line_bytes = 0;  // mean size of the latest lines
   bool dirty = false;
 
   uint64_t operator[](Count count) const { return counts[static_cast<size_t>(count)]; }
@@ -86,6 +87,7 @@ class Book {
     std::function<Barrier(bool received)> barrier;  // for received watermarks, or else for own ones
     std::function<void()> refresh;                  // of files: sets `in_flight` and `unread_bytes`
     std::function<uint64_t()> queued;               // of a spool: the events of all flows
+    std::function<bool()> parks;                    // of a spool: it has parked queues
     const Book* log = nullptr;                      // of a spool
     bool orphaned = false;                          // of a spool: its events wait until an operator gives them a route
     bool removed = false;  // of a spool whose route is gone; `log` then has only the drops of its filters
@@ -115,6 +117,7 @@ class Book {
   void not_written();
 
   Source source;
+  bool has_letters = false;  // the route has dead letters on disk
 
  private:
   friend struct Entry;

@@ -43,7 +43,7 @@ void SpoolCounts::begin(Book& book, uint64_t queued) {
 
 void SpoolCounts::handed_out(const port::Batch& batch, bool in_order) {
   if (!book_) return;
-  const bool has_head = in_order && book_->kind() == Book::Kind::spool;
+  const bool has_head = in_order && !parked_ && book_->kind() == Book::Kind::spool;
   std::deque<Out>& out = out_[batch.stream];
   uint64_t position = batch.first;
   for (Reader in(batch.packed.view()); !in.at_end();) {

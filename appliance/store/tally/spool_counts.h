@@ -25,7 +25,10 @@ class SpoolCounts {
   /// `book.source.log`.
   void begin(Book& book, uint64_t queued);
   /// The same for a parked queue, which shares the book of its main log.
-  void join(Book& book) { book_ = &book; }
+  void join(Book& book) {
+    book_ = &book;
+    parked_ = true;
+  }
 
   /// `in_order`: the batch is not from a range that is delivered late.
   void handed_out(const port::Batch& batch, bool in_order);
@@ -51,6 +54,7 @@ class SpoolCounts {
     Count outcome{};
   };
   Book* book_ = nullptr;
+  bool parked_ = false;  // the heads of the main log are further
   std::map<StreamId, std::deque<Out>> out_;
 };
 

@@ -202,6 +202,8 @@ export type FleetCounts = {
   silent: number;
   revoked: number;
   differing: number;
+  missing: number;
+  unknown: number;
   alarmed: number;
   behind: number;
   certificates_ending: number;
@@ -232,6 +234,13 @@ export type Gateway = {
     detail: string;
   } | null;
   differences: Difference[];
+  verdict: {
+    state: "missing" | "unknown" | "stale" | "on_the_way" | "complete";
+    intact: boolean;
+    reason: string;
+    on_the_way: number;
+    missing: number;
+  } | null;
   version: string | null;
   architecture: string | null;
   uptime_seconds: number | null;
@@ -284,6 +293,13 @@ export type GatewayDetails = {
     detail: string;
   } | null;
   differences: Difference[];
+  verdict: {
+    state: "missing" | "unknown" | "stale" | "on_the_way" | "complete";
+    intact: boolean;
+    reason: string;
+    on_the_way: number;
+    missing: number;
+  } | null;
   version: string | null;
   architecture: string | null;
   uptime_seconds: number | null;
@@ -325,6 +341,8 @@ export type Group = {
   silent: number;
   revoked: number;
   differing: number;
+  missing: number;
+  unknown: number;
   alarmed: number;
   behind: number;
   certificates_ending: number;
@@ -363,6 +381,7 @@ export type Link = {
   cause: string;
   age_seconds: number;
   stale: boolean;
+  verdict: "missing" | "unknown" | "stale" | "on_the_way" | "complete" | null;
   waiting_bytes: number;
   waiting_events: number;
 };
@@ -527,6 +546,24 @@ export type NodeSummary = {
   age_seconds: number | null;
 };
 
+export type OriginVerdict = {
+  origin: string;
+  origin_id: string;
+  state: "missing" | "unknown" | "stale" | "on_the_way" | "complete";
+  intact: boolean;
+  complete_until: string | null;
+  arrived: number;
+  on_the_way: number;
+  dropped: number;
+  elsewhere: number;
+  missing: number;
+  resolved: number;
+  unknown: number;
+  lost: number;
+  unread_bytes: number;
+  reason: string;
+};
+
 export type Overview = {
   node: string;
   cluster: string | null;
@@ -552,19 +589,21 @@ export type PageMeta = {
 
 export type PathAuditReport = {
   state: string;
+  intact: boolean;
   missing: number;
   count: number;
   unreachable: string[];
+  origins_count: number;
+  origins: OriginVerdict[];
   data: PathAuditRow[];
 };
 
 export type PathAuditRow = {
   origin: string;
   origin_id: string;
-  category: string;
-  state: "missing" | "unknown" | "on_the_way" | "complete";
-  reason: string;
-  taken: number | null;
+  state: "missing" | "unknown" | "stale" | "on_the_way" | "complete";
+  intact: boolean;
+  complete_until: string | null;
   arrived: number;
   on_the_way: number;
   dropped: number;
@@ -572,14 +611,26 @@ export type PathAuditRow = {
   missing: number;
   resolved: number;
   unknown: number;
+  lost: number;
+  unread_bytes: number;
+  category: string;
+  reason: string;
+  taken: number | null;
   unverified: number;
   surplus: number;
-  unread_bytes: number;
+  unread_events: number;
   vanished_bytes: number;
   tally_at: string | null;
   compared_at: string | null;
   missing_from: string | null;
   missing_until: string | null;
+  since_at: string | null;
+  heard_at: string | null;
+  waiting: Array<{
+    node: string;
+    events: number;
+    dead_letters: number;
+  }>;
   drops: Array<{
     node: string;
     policy: string;

@@ -16,6 +16,7 @@ const REFRESH_MS = 10_000;
 const STATES = {
   missing: { tone: "bad", label: "eventsMissing" },
   unknown: { tone: "warn", label: "unknown" },
+  stale: { tone: "warn", label: "noReport" },
   on_the_way: { tone: "neutral", label: "eventsOnTheWay" },
   complete: { tone: "good", label: "eventsComplete" },
 } as const;
