@@ -110,6 +110,8 @@ def test_expiry_and_retained_messages(shops):
     device = shops.client(gateway, name="device")
     expect(device, b"kept", b"last")
     device.close()
+    # A replacement gets each command again whose acknowledgement has not reached the datacenter.
+    wait_until(lambda: not any(row["inflight_cnt"] for row in dc.request("GET", "/clients").document["data"]), 60)
 
     gateway.stop()
     gateway.data.rename(gateway.folder / "replaced")

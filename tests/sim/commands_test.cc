@@ -2,10 +2,13 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include <algorithm>
 #include <deque>
+#include <map>
 #include <string>
 #include <vector>
 
+#include "codec/json/read.h"
 #include "node/assembly.h"
 #include "sim/mqtt_client.h"
 #include "sim/node.h"
@@ -29,6 +32,10 @@ commands = ["to/{node}/#"]
 [[receiver.peer]]
 name = "relay"
 relay_commands = ["shop"]
+[[broker.acl]]
+permission = "allow"
+action = "subscribe"
+topics = ["$SYS/commands/#"]
 [[route]]
 name = "all"
 to = ["files"]
@@ -52,7 +59,7 @@ bind = "0.0.0.0:1883"
 tls = false
 allow_anonymous = true
 )" + tables;
-    const auto pause = [] { return std::optional<Duration>(200ms); };
+    const auto pause = [this] { return std::optional(downtime); };
     nodes.emplace_back(world, fabric, NodeOptions{.name = name, .config = config, .restart_after = pause}).start();
   }
   void command(uint8_t qos, size_t filler = 0, bool retain = false) {
@@ -79,6 +86,7 @@ allow_anonymous = true
   }
   uint64_t carried() { return fabric.way("shop", "relay").carried + fabric.way("relay", "shop").carried; }
 
+  Duration downtime = 200ms;  // after a crash
   World world;
   Fabric fabric{world};
   std::deque<Node> nodes;
@@ -120,6 +128,88 @@ TEST(Commands, qos_1_arrives_once_across_crashes_of_datacenter_and_relay) {
       if (one.key == "commands_repeated") repeated += one.value;
   }
   EXPECT_GT(repeated, 0U) << "no crash has hit a command in flight";
+}
+
+/// Short-lived commands, while nodes, links and the device fail for about as long as a command lives.
+class ExpiringCommands {
+ public:
+  explicit ExpiringCommands(uint64_t seed) : path_(seed) {
+    outcomes_.start();
+    second_.start();
+    path_.world.run_for(5s);
+  }
+
+  void round() {
+    path_.downtime = draw(3) == 0 ? 200ms : draw(20) * 1000ms;
+    const int moment = draw(8);
+    for (int i = 0; i < 8; ++i) {
+      if (i == moment) disturb();
+      const std::string token = std::to_string(++commands_);
+      path_.application.publish({.topic = draw(2) == 0 ? "to/shop/door" : "to/shop/second/lamp",
+                                 .token = token,
+                                 .qos = static_cast<uint8_t>(draw(3)),
+                                 .expiry = 1 + draw(15),
+                                 .correlation = token});
+      path_.world.run_for(draw(4) == 0 ? draw(1000) * 1ms : draw(10) * 1ms);
+    }
+    path_.world.run_for(draw(10) * 1s);
+    path_.fabric.heal_all();
+  }
+
+  /// An application takes each outcome but `unknown` at its word, and may send the command again. Adds to `counts`.
+  void judge(std::map<std::string, size_t>& counts) {
+    for (Node& node : path_.nodes) node.disarm();
+    path_.world.run_for(3min);
+    for (const Receipt& report : outcomes_.history().received) {
+      const std::string outcome = text_field(parse_object_or_empty(report.token), "outcome");
+      ++counts[outcome];
+      const MqttClient& device = report.topic.ends_with("door") ? path_.device : second_;
+      const bool has_run = std::ranges::count(device.history().received, report.correlation, &Receipt::token) > 0;
+      if (outcome == "acknowledged") {
+        EXPECT_TRUE(has_run) << report.token;
+      } else if (outcome != "unknown" && outcome != "at_gateway" && outcome != "sent") {
+        EXPECT_FALSE(has_run) << report.token;
+      }
+    }
+  }
+
+ private:
+  int draw(uint64_t bound) { return static_cast<int>(path_.world.random().below(bound)); }
+
+  void disturb() {
+    MqttClient& device = draw(2) == 0 ? path_.device : second_;
+    const int kind = draw(8);
+    if (kind == 0) return path_.fabric.cut("relay", draw(2) == 0 ? "dc" : "shop");
+    if (kind == 1) device.hang();
+    if (kind == 2) return path_.strike(3);
+    if (kind <= 4) device.leave(draw(2) == 0 ? Ending::dropped : Ending::disconnected, draw(4000) * 1ms);
+    if (Node& gateway = path_.nodes[2]; kind >= 4 && gateway.up())
+      gateway.arm(draw(2) == 0 ? Crash::kill : Crash::power_cut, 1 + draw(12));
+  }
+
+  CommandPath path_;
+  MqttClient outcomes_{
+      path_.world, path_.fabric, {.name = "outcomes", .filter = "$SYS/commands/#"}, [] { return "dc"; }};
+  MqttClient second_{path_.world,
+                     path_.fabric,
+                     {.name = "second",
+                      .filter = "to/shop/second/+",
+                      .qos = static_cast<uint8_t>(draw(3)),
+                      .durable = draw(2) == 0,
+                      .pace = draw(2) * 50ms},
+                     [] { return "shop"; }};
+  size_t commands_ = 0;
+};
+
+TEST(Commands, one_that_has_run_is_never_reported_as_expired) {
+  std::map<std::string, size_t> counts;
+  for_each_seed(kSimCommand, seed_range(number_from("PH_SIM_SEEDS", 20)), [&](uint64_t seed) {
+    ExpiringCommands run(seed);
+    for (int round = 0; round < 20; ++round) run.round();
+    run.judge(counts);
+  });
+  if (counts["at_gateway"] < 1000) return;  // a few seeds need not have each outcome
+  for (const char* outcome : {"acknowledged", "expired", "unknown"}) EXPECT_GT(counts[outcome], 0U) << outcome;
 }
 
 TEST(Commands, they_wait_for_an_hour_but_the_last_retained_one_stays) {

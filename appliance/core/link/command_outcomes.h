@@ -24,7 +24,8 @@ struct CommandMark {
   uint64_t id = 0;        // CommandHead::id
   uint64_t serial = 0;    // random; it also distinguishes commands with QoS 0
   std::string topic;      // in the datacenter; empty: no outcome is reported
-  PH_FIELDS(gateway, upstream, id, serial, topic)
+  bool restored = false;  // the gateway has read the command from its disk again, so a device may have got it before
+  PH_FIELDS(gateway, upstream, id, serial, topic, peer::kMayEnd, restored)
 };
 
 /// Returns the Correlation Data in a block of MQTT properties; empty if it has none.

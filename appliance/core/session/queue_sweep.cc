@@ -20,6 +20,13 @@ void QueueSweep::note_no_commands() {
   session_.shared_.searched = true;
 }
 
+/// The record of a session limits only the entries in flight. A device that acknowledges faster than the disk gets
+/// further ones, and after a crash they look as if they had waited.
+bool QueueSweep::doubtful(const KeptEntry& entry) const {
+  return entry.message && entry.message->command && entry.sequence != 0 &&
+         entry.sequence < session_.shared_.doubtful_below;
+}
+
 /// The store has the entry until this turn is on disk. A reader that found it there would remove it a second time, so
 /// readers wait for `quiet`. Session::drop_stored() does so only without `unsent`.
 void QueueSweep::remove(const KeptEntry& entry) {

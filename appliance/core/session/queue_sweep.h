@@ -28,6 +28,8 @@ class QueueSweep {
   bool may_have_commands() const;
   /// Call when a whole pass has found no such message.
   void note_no_commands();
+  /// Returns true for a command that counts as unsent, although its device may have got it before a crash.
+  bool doubtful(const KeptEntry& entry) const;
   /// Offers the waiting entries in memory, and returns their number.
   size_t resident(const Judge& judge);
   /// Offers one page of the entries in the store. It makes no progress while earlier changes wait for the disk.

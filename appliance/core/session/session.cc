@@ -5,6 +5,7 @@
 
 #include "core/session/command_observer.h"
 #include "core/session/gateway_session.h"
+#include "core/session/queue_sweep.h"
 
 namespace ph::session {
 namespace {
@@ -107,7 +108,8 @@ bool Session::withheld(const Outgoing& message, uint8_t held_qos) {
     return true;
   if (!context_->may_receive || context_->may_receive(*this, output_, message.view().topic)) return false;
   drop(DropReason::receive_denied, held_qos);
-  context_->note_drop(*this, message.command(), DropReason::receive_denied);
+  const bool was_sent = held_qos > 0 && inflight_[resent_ - 1].sent;  // only send_inflight() holds an entry
+  context_->note_drop(*this, message.command(), DropReason::receive_denied, was_sent);
   return true;
 }
 
@@ -121,7 +123,7 @@ bool Session::fits(const Outgoing& message, const Copy& copy, Instant now) {
   if (most <= attachment_.packet_max) return true;
   if (message.size(attachment_.version, copy, now) <= attachment_.packet_max) return true;
   drop(DropReason::message_too_large, copy.qos);  // [MQTT-3.1.2-25]: as if it had been sent
-  context_->note_drop(*this, message.command(), DropReason::message_too_large);
+  context_->note_drop(*this, message.command(), DropReason::message_too_large, copy.dup);
   return false;
 }
 
@@ -346,7 +348,7 @@ void Session::drop_queued(size_t index, SessionDrop why) {
     keeper().touch(*this);
   }
   drop(why, q.qos);
-  context_->note_drop(*this, q.message.get(), why.reason);
+  context_->note_drop(*this, q.message.get(), why.reason, q.sent || QueueSweep(*this).doubtful(q));
   mqueue_.erase(index);
   charge();
 }
@@ -402,7 +404,9 @@ bool Session::promote() {
   const bool once = q.qos == 2 || (q.shared && q.message && q.message->qos == 2);
   if (once && !may_send(q.turn)) return false;
   // After a crash, the group gets all unsent entries of a session whose record says that it was offline.
-  if (once && q.shared && !may_send(shared_.attach_turn)) return false;
+  // Its commands would be reported as expired, although they have run.
+  const bool command = q.message && q.message->command;
+  if (((once && q.shared) || command) && !may_send(shared_.attach_turn)) return false;
   uint16_t packet_id = !durable() ? next_packet_id() : q.packet_id ? q.packet_id : packet_id_of(q.sequence);
   if (durable() && find(packet_id) < inflight_.size()) {
     // An entry 65,535 before this one is still in flight: another id, which has to be written down.
@@ -430,15 +434,15 @@ void Session::send_inflight(Entry& entry, Instant now) {
   if (entry.released) return send_pubrel(entry.packet_id, ReasonCode::success);
   context_->outgoing.reset(entry.message);
   const Copy copy{entry.qos, entry.retain, entry.sent, entry.packet_id, entry.subscription_ids};
-  entry.sent = true;
   // A device that loses power gets commands until its keep-alive ends. They are then in flight, where MQTT applies no
   // expiry, and the device would run them when it returns a week later.
   if (entry.message->lifetime != Lifetime::message && expired(entry.message->view(), now)) {
     const SessionDrop why = cause_of_expiry(*entry.message);
     drop(why, entry.qos);
-    context_->note_drop(*this, entry.message.get(), why.reason, copy.dup);
+    context_->note_drop(*this, entry.message.get(), why.reason, copy.dup || QueueSweep(*this).doubtful(entry));
     if (entry.qos == 2 && copy.dup) send_pubrel(entry.packet_id, ReasonCode::success);  // the client may hold the id
   } else if (!withheld(context_->outgoing, entry.qos) && fits(context_->outgoing, copy, now)) {
+    entry.sent = true;
     return write(context_->outgoing, copy, now);
   }
   if (entry.sequence != 0) keeper().remove(uid_, entry.sequence, entry.message->number, entry.message->bytes());

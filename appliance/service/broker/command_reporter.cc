@@ -30,6 +30,11 @@ link::CommandFate fate_of(DropReason why) {
   }
 }
 
+/// Returns true if an application takes this outcome as a promise that the command has not run.
+bool denies_run(link::CommandFate fate) {
+  return fate != link::CommandFate::acknowledged && fate != link::CommandFate::sent;
+}
+
 /// A gateway can have a grant for outcomes. If they had outcomes themselves, each would cause a further one.
 bool has_outcomes(ByteView topic) {
   return !topic.starts_with("$SYS/");
@@ -99,6 +104,13 @@ bool is_of_former_name(const session::Message& message, const WorkerContext& con
   return !context.hub && mark && mark->gateway != fnv1a(context.options.node_name);
 }
 
+void mark_as_restored(session::Message& message) {
+  auto mark = message.command ? peer::unpack<link::CommandMark>(*message.command) : std::nullopt;
+  if (!mark) return;
+  mark->restored = true;
+  message.command = std::make_shared<const std::string>(peer::pack(*mark));
+}
+
 bool CommandReporter::drops_foreign(const session::Message& command, uint8_t held_qos) {
   WorkerContext& context = worker_.context();
   if (!is_of_former_name(command, context)) return false;
@@ -115,7 +127,7 @@ void CommandReporter::report(const session::Message& command, link::CommandFate 
   if (!mark || mark->topic.empty() || mark->gateway != fnv1a(worker_.context().options.node_name)) return;
   to_link_(*mark,
            {.id = mark->id,
-            .fate = fate,
+            .fate = mark->restored && denies_run(fate) ? link::CommandFate::unknown : fate,
             .topic = mark->topic,
             .correlation = std::string(link::correlation_of(command.properties)),
             .client = std::string(beginning(client_id, link::kOutcomeTextMax)),

@@ -17,6 +17,8 @@ struct WorkerContext;
 
 /// Returns true for a command that the node has got under another name, before its disk was cloned.
 bool is_of_former_name(const session::Message& message, const WorkerContext& context);
+/// Sets CommandMark::restored, if the message is a command.
+void mark_as_restored(session::Message& message);
 
 class CommandReporter final : public session::CommandObserver {
  public:

@@ -8,6 +8,7 @@
 #include "codec/mqtt/text.h"
 #include "core/session/command_observer.h"
 #include "core/session/records.h"
+#include "service/broker/command_reporter.h"
 
 namespace ph::broker {
 namespace {
@@ -89,6 +90,7 @@ bool LinkMessages::restore_message(ByteView key, ByteView value) {
   message->number = context_.durable->next();
   message->origin = origin;
   message->from_link = true;
+  mark_as_restored(*message);  // a subscriber gets it before the record says so
   if (origin.stream != 0) restored_.emplace(origin.stream, origin.position, origin.part);
   indexes_.backlog.restore(*number, {message, (flags & kForAnyoneFlag) != 0, (flags & kReceivedFlag) != 0});
   return true;
@@ -169,7 +171,12 @@ void LinkMessages::write_backlog() {
     else if (may_store())
       durable.put(std::move(key), encode_kept(*record, durable.clock()));
   }
-  for (const session::MessagePtr& message : changes.unreceived) end_without_subscriber(*message);
+  for (const session::MessagePtr& message : changes.unreceived) {
+    if (message->command)  // its record would give it a second chance after a crash
+      durable.after(durable.turn(), [this, message] { end_without_subscriber(*message); });
+    else
+      end_without_subscriber(*message);
+  }
 }
 
 void LinkMessages::tick() {

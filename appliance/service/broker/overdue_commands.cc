@@ -139,7 +139,8 @@ bool OverdueCommands::judge(Pass& pass, const Client& client, const session::Kep
     return false;
   }
   context.sessions.book.drop(context.counters, why, {subject, 1, entry.qos > 0});
-  context.sessions.commands->dropped(*client.session, message, why.reason, sent);
+  const bool may_have_run = sent || session::QueueSweep(*client.session).doubtful(entry);
+  context.sessions.commands->dropped(*client.session, message, why.reason, may_have_run);
   return true;
 }
 

@@ -88,6 +88,7 @@ void CommandInbox::open() {
   request.unserved_ms = static_cast<uint64_t>((loop_.now() - served_until_) / 1ms);
   request.reports_outcomes = true;
   queue_.outcomes().rewind();
+  ++openings_;
   for (const settings::UpstreamSubscription& s : options_.subscriptions)
     request.filters.push_back({s.filter, static_cast<uint8_t>(s.qos)});
   channel_ = switch_.open({options_.upstream}, std::move(request), std::bind_front(&CommandInbox::on_message, this));
@@ -149,7 +150,15 @@ void CommandInbox::note_broker(const link::ChannelState& state) {
 void CommandInbox::send_outcomes() {
   if (!channel_ || !channel_->takes_outcomes()) return;
   link::ChannelOutcomes batch = queue_.outcomes().next_batch();
-  if (!batch.outcomes.empty()) channel_->send(std::move(batch));
+  if (batch.outcomes.empty()) return;
+  // If the power failed now, the next start would publish the command again, and a device might run it after all.
+  const auto could_still_run = [](const link::CommandOutcome& outcome) {
+    return outcome.fate == link::CommandFate::no_subscriber || outcome.fate == link::CommandFate::dropped;
+  };
+  if (std::ranges::none_of(batch.outcomes, could_still_run)) return channel_->send(std::move(batch));
+  queue_.when_deleted([this, opening = openings_, batch = std::move(batch)]() mutable {
+    if (channel_ && opening == openings_) channel_->send(std::move(batch));
+  });
 }
 
 void CommandInbox::closed(std::string reason) {

@@ -76,6 +76,7 @@ class CommandInbox final : public Output {
   Instant split_at_{};
   std::shared_ptr<void> watch_;
   std::shared_ptr<void> outcomes_watch_;
+  uint64_t openings_ = 0;  // of channels; each sends the batch of outcomes anew
   const std::unique_ptr<port::Timer> open_timer_ = loop_.make_timer();
 };
 

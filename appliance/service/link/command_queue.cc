@@ -124,6 +124,7 @@ Result<> CommandQueue::load() {
     row->head.waited = true;
     entries_.push_back({{std::move(row->head), Slice(std::move(row->payload))}, parts_.loop.now(), row->position});
     entries_.back().command.outcome_topic = std::move(row->outcome_topic);
+    entries_.back().restored = true;
     bytes_ += command_cost(entries_.back().command);
     record_.last_position = std::max(record_.last_position, row->position);
     return true;
@@ -169,15 +170,25 @@ void CommandQueue::add(link::Command command, bool valid) {
   write(std::move(entries));
 }
 
-void CommandQueue::write(port::WriteBatch entries) {
+/// The deletions are synced late. A synced write behind them takes them along.
+void CommandQueue::when_deleted(port::Task done) {
+  if (publishing_)
+    deleted_ = std::move(done);
+  else
+    write({}, std::move(done));
+}
+
+void CommandQueue::write(port::WriteBatch entries, port::Task done) {
   record_.gateway = fnv1a(parts_.node_name);
   entries.put(key_, peer::pack(record_));
   ++writes_;
-  parts_.committer.request_alone(std::move(entries), guarded(alive_, [this, position = record_.last_position] {
-                                   --writes_;
-                                   durable_ = position;
-                                   pump();
-                                 }));
+  auto written = [this, position = record_.last_position, done = std::move(done)]() mutable {
+    --writes_;
+    durable_ = position;
+    if (done) done();
+    pump();
+  };
+  parts_.committer.request_alone(std::move(entries), guarded(alive_, std::move(written)));
 }
 
 /// Publishes one command at a time, so that they finish in order. The broker answers without waiting for any device.
@@ -213,16 +224,17 @@ void CommandQueue::drop(const Entry& entry) {
   const ByteView reason = kind_of(entry.valid ? late : DropReason::command_invalid).name;
   log_warn(entry.valid ? "command_expired" : "command_dropped", {{"upstream", upstream_}, {"reason", reason}});
   if (command.outcome_topic.empty()) return;
+  const link::CommandFate fate = entry.valid ? link::CommandFate::expired : link::CommandFate::refused;
   outcomes_->add({.id = command.id,
-                  .fate = entry.valid ? link::CommandFate::expired : link::CommandFate::refused,
+                  .fate = entry.restored ? link::CommandFate::unknown : fate,
                   .topic = command.outcome_topic,
                   .correlation = std::string(link::correlation_of(command.properties)),
                   .reason = std::string(reason)});
 }
 
-std::string CommandQueue::mark_of(const link::Command& command) const {
-  return peer::pack(link::CommandMark{fnv1a(parts_.node_name), fnv1a(upstream_), command.id,
-                                      parts_.loop.random().next(), command.outcome_topic});
+std::string CommandQueue::mark_of(const Entry& entry) const {
+  return peer::pack(link::CommandMark{fnv1a(parts_.node_name), fnv1a(upstream_), entry.command.id,
+                                      parts_.loop.random().next(), entry.command.outcome_topic, entry.restored});
 }
 
 void CommandQueue::publish(const Entry& entry) {
@@ -238,7 +250,7 @@ void CommandQueue::publish(const Entry& entry) {
                         .awaits_subscriber = command.waited && command.qos > 0 && !command.retain,
                         .from_link = true};
   set_lifetime(command, message);
-  message.command = mark_of(command);
+  message.command = mark_of(entry);
   if (command.retain) {
     const link::RetainedCommand retained =
         command.retained.empty()
@@ -255,11 +267,13 @@ void CommandQueue::publish(const Entry& entry) {
   parts_.broker.publish(
       std::move(message), guarded(alive_, [this, offered, repairs](const Result<>& outcome) {
         publishing_ = false;
-        if (!outcome) return retry_->start(kCommandRetry, [this] { pump(); });
-        ++(offered && parts_.retained->repairs() == repairs ? stats_.commands_repeated : stats_.commands);
-        book_.leave();
-        finish();
-        pump();
+        if (outcome) {
+          ++(offered && parts_.retained->repairs() == repairs ? stats_.commands_repeated : stats_.commands);
+          book_.leave();
+          finish();
+        }
+        if (deleted_) write({}, std::exchange(deleted_, nullptr));
+        outcome ? pump() : retry_->start(kCommandRetry, [this] { pump(); });
       }));
 }
 

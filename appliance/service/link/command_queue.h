@@ -67,6 +67,9 @@ class CommandQueue {
   const std::string& broker_name() const { return record_.broker_name; }
   void set_broker(const link::ChannelState& state);
   link::OutcomeQueue& outcomes() const { return *outcomes_; }
+  /// Runs `done` when no crash can bring back a command that has entered the broker so far. Replaces an earlier `done`
+  /// that still waits for the broker.
+  void when_deleted(port::Task done);
 
   /// Returns the memory of the commands that are not finished; 0 only without any.
   size_t bytes() const { return bytes_; }
@@ -92,14 +95,15 @@ class CommandQueue {
     uint64_t position = 0;  // 0: it is not stored
     bool repeated = false;
     bool valid = true;
+    bool restored = false;  // it is deleted only after it is published, so it may have run before the start
   };
 
   std::string key_of(uint64_t position) const;
-  void write(port::WriteBatch entries);
+  void write(port::WriteBatch entries, port::Task done = {});
   void pump();
   void publish(const Entry& entry);
   void drop(const Entry& entry);
-  std::string mark_of(const link::Command& command) const;
+  std::string mark_of(const Entry& entry) const;
   void finish();
 
   const std::string upstream_;
@@ -109,6 +113,7 @@ class CommandQueue {
   const std::shared_ptr<link::OutcomeQueue> outcomes_;
   Record record_;
   std::deque<Entry> entries_;
+  port::Task deleted_;    // of when_deleted(), while the broker has a command
   uint64_t durable_ = 0;  // position
   size_t bytes_ = 0;
   size_t writes_ = 0;
