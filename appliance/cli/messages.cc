@@ -241,7 +241,9 @@ int publish(const MessageOptions& o) {
   }
   client.disconnect();
   const bool nobody = matched == mqtt::ReasonCode::no_matching_subscribers;
-  return print_done(o, admin::json_text({{"topic", o.topic}, {"count", count}, {"subscribers", !nobody}}),
+  boost::json::object document{{"topic", o.topic}, {"count", count}, {"subscribers", !nobody}};
+  if (o.qos == 0) document["subscribers"] = nullptr;  // only an acknowledgement tells
+  return print_done(o, admin::json_text(document),
                     fmt::format("published to {}{}", o.topic, nobody ? "; no client subscribes to it now" : ""));
 }
 

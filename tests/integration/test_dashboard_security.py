@@ -199,6 +199,19 @@ def websocket(browser):
         yield connection.sock
 
 
+@pytest.mark.parametrize("topic, reason", [("t", None), ("secret/a", 0x87), ("$SYS/x", 0x87), ("$delayed/soon/t", 0x90)])
+def test_the_test_client_learns_of_a_refusal_with_qos_0(node, topic, reason):
+    admin = administrator(node)
+    assert admin.code("POST", USERS, {"user_id": "meter", "password": PASSWORD}) == 201
+    assert node.command("acl", "add", "deny", "secret/#", "-c", str(node.config_path)).returncode == 0
+    with websocket(admin) as of:
+        of.sendall(frame(wire.connect(5, "page", user="meter", password=PASSWORD)))
+        assert read_frame(of)[1][3] == 0
+        of.sendall(frame(wire.publish(5, topic, b"m") + wire.pingreq()))
+        got = read_frame(of)[1]
+        assert got == wire.pingresp() if reason is None else (got[0], got[2]) == (0xE0, reason)
+
+
 def test_the_websocket_has_only_the_rights_of_its_mqtt_user(node):
     admin = Browser(node, "127.0.0.7", session=administrator(node))
     with websocket(admin) as of:

@@ -1,6 +1,7 @@
 #include "service/broker/client_connection.h"
 
 #include "base/log.h"
+#include "codec/mqtt/retained_refusal.h"
 #include "service/broker/login_log.h"
 #include "service/broker/packet_log.h"
 #include "service/broker/scram_exchange.h"
@@ -128,7 +129,10 @@ void ClientConnection::on_connect(const mqtt::Connect& connect) {
 }
 
 std::optional<mqtt::ReasonCode> ClientConnection::on_publish(const mqtt::Publish& publish) {
-  return worker_.publishing().on_publish(*this, publish);
+  const auto reason = worker_.publishing().on_publish(*this, publish);
+  if (publish.qos == 0 && reason && is_error(*reason) && listener->reports_refusals())
+    channel().kick(*reason == mqtt::kRetainedRefusal ? mqtt::ReasonCode::quota_exceeded : *reason);
+  return reason;
 }
 
 bool ClientConnection::ready_for(const mqtt::Publish& publish) {

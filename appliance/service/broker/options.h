@@ -55,6 +55,9 @@ struct ListenerOptions : settings::Listener {
   bool anonymous_allowed(const std::optional<security::Address>& address) const;
   /// Returns whether only processes of this machine can connect: a loopback address without a load balancer.
   bool loopback_only() const;
+  /// Returns true for the Unix sockets of `posthouse publish` and of the dashboard. A person waits for the result
+  /// there, so a refused message with QoS 0 ends the connection: MQTT has no other answer for it.
+  bool reports_refusals() const { return bind.empty() && endpoint.is_local(); }
 };
 
 /// An overloaded worker refuses CONNECT as busy and drops QoS 0 messages, so that its other clients are served in time.

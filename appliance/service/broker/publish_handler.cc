@@ -29,7 +29,7 @@ std::optional<ReasonCode> PublishHandler::on_publish(ClientConnection& connectio
   if (connection.unseen.preloads) end_preload(connection);  // keeps the order if the pause has ended early
   if (context_.overloaded && (publish.qos == 0 || context_.memory_full)) {
     (publish.qos == 0 ? context_.counters.dropped_overload : context_.counters.limit_memory).add();
-    return publish.qos == 0 ? ReasonCode::success : ReasonCode::quota_exceeded;
+    return ReasonCode::quota_exceeded;
   }
   session::MessageView view;
   view.topic = publish.topic;
@@ -172,7 +172,7 @@ std::optional<ReasonCode> PublishHandler::check_access(ClientConnection& connect
 std::optional<ReasonCode> PublishHandler::check_limits(ClientConnection& connection, session::MessageView& view) {
   if (lacks_disk(view, connection.client)) {
     context_.counters.limit_disk_full.add();
-    if (view.qos > 0) return ReasonCode::quota_exceeded;
+    if (view.qos > 0 || connection.listener->reports_refusals()) return ReasonCode::quota_exceeded;
     view.retain = false;
   }
   return std::nullopt;
@@ -184,8 +184,9 @@ std::optional<ReasonCode> PublishHandler::check_retained(ClientConnection& conne
                                                          bool delayed, RetainedPlace& place) {
   view.quota = &connection.quota;
   const bool has_codes = connection.version() == mqtt::Version::v5;
+  const bool answered = view.qos > 0 || connection.listener->reports_refusals();
   // MQTT 3 can only be disconnected, which holds up all its later messages. The user's own limit spares it that.
-  const bool refusable = view.qos > 0 && (has_codes || context_.options.retained_max == limits::kRetainedMessagesMax);
+  const bool refusable = answered && (has_codes || context_.options.retained_max == limits::kRetainedMessagesMax);
   if (!refusable && !delayed) {
     view.retain = !retained_.exceeds_share(view);
     return std::nullopt;
