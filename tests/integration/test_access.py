@@ -227,16 +227,16 @@ def test_a_deny_rule_behind_a_matching_allow_rule_is_refused_or_gets_a_warning(g
         assert (done.returncode, "an earlier rule still allows" in done.stderr) == (0, warns), arguments
 
 
-def test_rules_hold_at_once_and_take_away_subscriptions(gateway, subscribe):
+def test_rules_hold_at_once_and_narrow_subscriptions(gateway, subscribe):
     node = gateway()
     sub = subscribe(node, "plant/#")
     assert pub(node, "plant/1", message="before")[0] == 0
     sub.wait("plant/1 before")
     first = json.loads(cli(node, "acl", "add", "deny", "plant/secret/#", "--action", "subscribe", "--json"))["id"]
     second = cli(node, "acl", "add", "deny", "other/%c", "eq x/#", "--user", "u", "--address", "10.0.0.0/8").split()[-1]
-    assert pub(node, "plant/1", message="after")[0] == 0
-    wait_until(lambda: mqtt(node, "subscriptions") == 0, SECONDS, node.status)
-    assert not sub.has("plant/1 after")
+    assert pub(node, "plant/secret/1", message="after")[0] == pub(node, "plant/1", message="after")[0] == 0
+    sub.wait("plant/1 after")
+    assert not sub.has("plant/secret/1 after")
     node.kill(mid_flight=True)
     node.start()
     rows = json.loads(cli(node, "acl", "list", "--json"))["data"]

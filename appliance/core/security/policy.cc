@@ -183,7 +183,7 @@ bool Access::Line::applies_to(Action asked, Flags flags) const {
 }
 
 bool Access::has_action(const Line& line, Action action) const {
-  const bool by_subscribe = action == Action::receive && policy_->options().reads == Reads::delivery;
+  const bool by_subscribe = action == Action::receive && policy_->options().reads != Reads::both;
   return line.action == action || line.action == Action::all || (by_subscribe && line.action == Action::subscribe);
 }
 

@@ -84,6 +84,7 @@ struct Client {
   topics::MemberState load = topics::MemberState::ready;  // while it is connected; MemberLoads sets both
   bool watched = false;
   bool checks_queue = false;  // messages were waiting when the rules were last applied to it (ClientAccess)
+  bool narrowed = false;      // the rules deny a part of one of its subscriptions, so each message is checked
 
   // While the session is moving to this worker.
   bool arriving = false;

@@ -31,6 +31,26 @@ ByteView without(ByteView mountpoint, ByteView topic) {
   return topic.starts_with(mountpoint) ? topic.substr(mountpoint.size()) : topic;
 }
 
+bool default_rules_deny(const security::Access& access, ByteView filter) {
+  if (!access.policy()->options().default_rules) return false;
+  return std::ranges::any_of(security::default_rules(access.who().local), [&](const security::Rule& rule) {
+    return rule.action != Action::publish && std::ranges::any_of(rule.topics, [&](const security::TopicRule& topic) {
+             return topic.exact ? topic.filter == filter : security::covers(topic.filter, filter);
+           });
+  });
+}
+
+/// Returns true if the filter is denied only by rules that cover less than the filter, at any QoS. `granted`: a token
+/// or a server may permit what no rule matches.
+bool denies_only_part(const security::Access& access, ByteView filter, bool granted) {
+  for (const int qos : {0, 1, 2})
+    if (access.ruling(filter, Action::subscribe, {static_cast<uint8_t>(qos)}) != Ruling::deny) return false;
+  const Ruling of_all_topics = access.ruling(filter, Action::receive);
+  if (of_all_topics != Ruling::open) return of_all_topics == Ruling::allow;
+  return !default_rules_deny(access, security::subject_of(filter)) &&
+         (granted || access.policy()->no_match() == security::Permission::allow);
+}
+
 }  // namespace
 
 ClientAccess::ClientAccess(WorkerContext& context, port::Network& network, Connections& connections,
@@ -59,11 +79,36 @@ bool ClientAccess::may_get_waiting(const ClientConnection& connection, ByteView 
   });
 }
 
+/// Like may_get_waiting(), but a subscription vouches only for topics that it could have on their own, at its QoS.
+bool ClientAccess::may_get_narrowed(const ClientConnection& connection, ByteView topic) const {
+  bool matched = false;
+  for (const auto& [filter, subscription] : connection.client->session->subscriptions()) {
+    if (!security::covers(security::subject_of(filter), topic)) continue;
+    if (may_keep_subscription(connection, topic, subscription.qos) ||
+        may_keep_subscription(connection, filter, subscription.qos))
+      return true;
+    matched = true;
+  }
+  return !matched && may_get_waiting(connection, topic);
+}
+
+/// The next connection checks the queue. This check only keeps denied messages from displacing permitted ones.
+bool ClientAccess::may_collect(const session::Session& offline, ByteView topic) {
+  const Client* const client = any_narrowed_ ? context_.find_client(offline.key()) : nullptr;
+  if (!client || !client->narrowed || may_keep_subscription(*client, topic)) return true;
+  return std::ranges::any_of(client->session->subscriptions(), [&](const auto& subscription) {
+    return security::covers(security::subject_of(subscription.first), topic) &&
+           may_keep_subscription(*client, subscription.first);
+  });
+}
+
 bool ClientAccess::may_receive(const session::Session& session, const session::Output* output, ByteView topic) {
   if (policy_->options().reads == security::Reads::subscription) {
     const auto* const connection = static_cast<const ClientConnection*>(output);
-    return !connection || !connection->client || !connection->client->checks_queue || !connection->access ||
-           may_get_waiting(*connection, topic);
+    if (!connection) return may_collect(session, topic);
+    if (!connection->client || !connection->access) return true;
+    if (connection->client->narrowed) return may_get_narrowed(*connection, topic);
+    return !connection->client->checks_queue || may_get_waiting(*connection, topic);
   }
   topic = without(session.owner().mountpoint, topic);
   if (output) {
@@ -130,6 +175,20 @@ bool ClientAccess::may_keep_subscription(const ClientConnection& connection, Byt
   const std::string inner = unmounted(connection.mountpoint, filter);
   if (!authorizer_.on()) return connection.access->may_subscribe(inner, qos);
   return connection.access->ruling(inner, Action::subscribe, {qos}) != Ruling::deny;
+}
+
+Standing ClientAccess::standing(const ClientConnection& connection, ByteView filter, uint8_t qos) {
+  if (may_keep_subscription(connection, filter, qos)) return Standing::whole;
+  const std::string inner = unmounted(connection.mountpoint, filter);
+  return denies_only_part(*connection.access, inner, authorizer_.on()) ? standing_of_part(inner) : Standing::denied;
+}
+
+/// The other ways to read have their own check of each message, which does not ask the rules for subscriptions.
+Standing ClientAccess::standing_of_part(ByteView filter) {
+  if (security::subject_of(filter) != filter || policy_->options().reads != security::Reads::subscription)
+    return Standing::cut_off;
+  any_narrowed_ = true;
+  return Standing::narrowed;
 }
 
 // --- questions to the server
@@ -278,6 +337,16 @@ bool ClientAccess::may_keep_subscription(const Client& offline, ByteView filter)
     if (ban_of(access.who()) || access.policy()->asks_addresses() || access.may_subscribe(inner)) return true;
     return may_have_other_rights(session.owner().username) && access.ruling(inner, Action::subscribe) == Ruling::open;
   });
+}
+
+Standing ClientAccess::standing(const Client& offline, ByteView filter) {
+  if (may_keep_subscription(offline, filter)) return Standing::whole;
+  const session::Session& session = *offline.session;
+  const std::string inner = unmounted(session.owner().mountpoint, filter);
+  const bool in_part = in_any_realm(publisher_of(session), [&](const security::Access& access) {
+    return denies_only_part(access, inner, may_have_other_rights(session.owner().username));
+  });
+  return in_part ? standing_of_part(inner) : Standing::denied;
 }
 
 }  // namespace ph::broker

@@ -9,6 +9,10 @@
 // delayed messages, the address are known. Where these do not suffice (rules with addresses, rights from a token or a
 // server), a right that was granted before remains, unless a rule forbids it. Their realm is unknown, too, so
 // each realm can grant a right.
+//
+// A new subscription is refused if the rules deny any of its topics, and SUBACK says so. If such a rule comes later,
+// the client gets no answer, and the end of the subscription would silently cost it the permitted topics, too. So the
+// subscription is narrowed: it stays, and the rules then decide about each message.
 #pragma once
 
 #include <functional>
@@ -21,6 +25,14 @@
 #include "service/broker/http_authorizer.h"
 
 namespace ph::broker {
+
+/// The effect of the present rules on a subscription that was granted earlier.
+enum class Standing : uint8_t {
+  whole,
+  narrowed,
+  cut_off,  // it has to end although some of its topics are permitted: a group would lose the withheld messages
+  denied,
+};
 
 class ClientAccess {
  public:
@@ -47,13 +59,14 @@ class ClientAccess {
   /// Like the function above, under new rules. Permissions that the server granted before remain.
   bool may_keep_will(const ClientConnection& connection, const session::Message& will) const;
   bool may_keep_subscription(const ClientConnection& connection, ByteView filter, uint8_t qos) const;
+  Standing standing(const ClientConnection& connection, ByteView filter, uint8_t qos);
   /// Withdraws the question to the server.
   void connection_closed(uint64_t connection) { authorizer_.forget(connection); }
 
   // --- absent clients
   bool may_publish(const session::Publisher& absent, ByteView topic);
   bool may_publish_will(Client& client, const session::Message& will);
-  bool may_keep_subscription(const Client& offline, ByteView filter);
+  Standing standing(const Client& offline, ByteView filter);
   /// Returns nullopt if the client was a user of the policy that does not exist any more, or its name is disabled.
   std::optional<bool> superuser_now(const security::Access& access, bool local_user, const std::string& realm) const;
 
@@ -68,6 +81,10 @@ class ClientAccess {
   bool in_any_realm(const session::Publisher& absent, const Ask& ask);
   bool may_receive(const session::Session& session, const session::Output* output, ByteView topic);
   bool may_get_waiting(const ClientConnection& connection, ByteView topic) const;
+  bool may_get_narrowed(const ClientConnection& connection, ByteView topic) const;
+  bool may_collect(const session::Session& offline, ByteView topic);
+  bool may_keep_subscription(const Client& offline, ByteView filter);
+  Standing standing_of_part(ByteView filter);
   bool may_have_other_rights(ByteView username) const;
 
   WorkerContext& context_;
@@ -75,6 +92,7 @@ class ClientAccess {
   const Authenticator& authenticator_;
   HttpAuthorizer authorizer_;
   security::PolicyPtr policy_;
+  bool any_narrowed_ = false;  // ever; spares the search for the client of each offline session
   session::Publisher absent_;  // the absent client that was asked about last, and its rights in each realm
   std::vector<std::unique_ptr<security::Access>> absent_access_;
 };

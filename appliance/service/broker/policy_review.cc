@@ -22,10 +22,7 @@ void PolicyReview::set_policy(const security::PolicyPtr& policy) {
   std::vector<uint64_t> unauthorized;
   for (const auto& [id, connection] : connections_.all()) {
     if (!connection->access) continue;
-    if (still_authorized(*connection))
-      review(*connection);
-    else
-      unauthorized.push_back(id);
+    if (!still_authorized(*connection) || !review(*connection)) unauthorized.push_back(id);
   }
   if (!before || !before->same_rights(*policy)) review_offline();
   for (uint64_t id : unauthorized)
@@ -71,18 +68,21 @@ bool PolicyReview::still_accepted(const ClientConnection& connection) const {
   return listener.certificate_as == CertificateAs::clientid || who.client_id.starts_with(listener.clientid_prefix);
 }
 
-void PolicyReview::review(ClientConnection& connection) {
+/// Returns false if the client has lost permitted topics with a subscription. Only a DISCONNECT can tell it that.
+bool PolicyReview::review(ClientConnection& connection) {
   security::Access& access = *connection.access;
   const std::string& realm = connection.proof->realm;
   access.follow(realm_of(access_.policy(), realm),
                 access_.superuser_now(access, connection.local_user, realm).value_or(access.superuser()));
-  if (!connection.client) return;
-  subscriptions_.drop_denied(connection);
+  if (!connection.client) return true;
+  const bool cut_off = subscriptions_.apply_rules(*connection.client);
   session::Session& session = *connection.client->session;
-  if (!session.will() || access_.may_keep_will(connection, *session.will()->message)) return;
-  context_.counters.publish_denied.add();
-  session.set_will(std::nullopt);
-  wills_.changed(*connection.client);
+  if (session.will() && !access_.may_keep_will(connection, *session.will()->message)) {
+    context_.counters.publish_denied.add();
+    session.set_will(std::nullopt);
+    wills_.changed(*connection.client);
+  }
+  return !cut_off;
 }
 
 void PolicyReview::disconnect(ClientConnection& connection) {
@@ -112,16 +112,7 @@ void PolicyReview::review_some() {
     Client* const client = context_.find_client(offline_.back());
     offline_.pop_back();
     if (!client || client->connection || client->arriving) continue;  // reviewed when its client connects
-    auto& subscriptions = client->session->subscriptions();
-    for (auto it = subscriptions.begin(); it != subscriptions.end();) {
-      if (access_.may_keep_subscription(*client, it->first)) {
-        ++it;
-        continue;
-      }
-      context_.counters.subscribe_denied.add();
-      log_info("subscription_denied", {{"client_id", client->session->client_id()}, {"filter", it->first}});
-      it = subscriptions_.unsubscribe(*client, it);
-    }
+    subscriptions_.apply_rules(*client);
   }
   if (offline_.empty() || std::exchange(scheduled_, true)) return;
   context_.loop.post([this] {

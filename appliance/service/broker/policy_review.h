@@ -25,14 +25,14 @@ class PolicyReview {
   void set_policy(const security::PolicyPtr& policy);
   /// Disconnects the clients that their listener, or the keys for tokens, would refuse now.
   void review_logins();
-  /// Removes subscriptions of offline sessions that the rules forbid, in several turns. Call it at start, too: the
+  /// Applies the rules to the subscriptions of offline sessions, in several turns. Call it at start, too: the
   /// rules may have changed since the sessions subscribed.
   void review_offline();
 
  private:
   bool still_authorized(const ClientConnection& connection) const;
   bool still_accepted(const ClientConnection& connection) const;
-  void review(ClientConnection& connection);
+  bool review(ClientConnection& connection);
   void disconnect(ClientConnection& connection);
   void review_some();
 

@@ -239,7 +239,7 @@ void SessionClaims::attach(PendingConnect&& pending, ClientConnection& connectio
   routes_.announce_online(client);
   if (context_.hub) context_.hub->report(client);
   settle(pending.key, context_.index);
-  if (connection.access) subscriptions_.drop_denied(connection);
+  if (connection.access) subscriptions_.apply_rules(client);
   std::vector<std::string> retained = subscriptions_.auto_subscribe(connection);
   session::Acceptance acceptance;
   acceptance.session_present = present;

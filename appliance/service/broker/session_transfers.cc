@@ -170,7 +170,7 @@ void SessionTransfers::on(ImportSession& m) {
     if (client->durable) durable.subscribed(client->uid, s.filter, *options);
   }
   SubscribeHandler::charge_filters(*client);
-  if (client->connection && client->connection->access) subscriptions_.drop_denied(*client->connection);
+  if (client->connection && client->connection->access) subscriptions_.apply_rules(*client);
   durable.erase(std::move(m.record_key));
   durable.once_durable(durable.turn(), [this, key] { unlock(key); });  // the session reads its queue from the store
 }

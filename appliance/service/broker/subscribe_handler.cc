@@ -318,18 +318,28 @@ SubscriptionMap::iterator SubscribeHandler::unsubscribe(Client& client, Subscrip
   return client.session->subscriptions().erase(it);
 }
 
-void SubscribeHandler::drop_denied(ClientConnection& connection) {
-  Client& client = *connection.client;
-  client.checks_queue = client.session->in_flight() + client.session->queued() > 0 || client.parked;
+bool SubscribeHandler::apply_rules(Client& client) {
+  const ClientConnection* const connection = client.connection;
+  if (connection) client.checks_queue = client.session->in_flight() + client.session->queued() > 0 || client.parked;
+  const bool was_narrowed = std::exchange(client.narrowed, false);
+  bool cut_off = false;
   auto& subscriptions = client.session->subscriptions();
   for (auto it = subscriptions.begin(); it != subscriptions.end();) {
-    if (access_.may_keep_subscription(connection, it->first, it->second.qos)) {
+    const Standing standing =
+        connection ? access_.standing(*connection, it->first, it->second.qos) : access_.standing(client, it->first);
+    if (standing == Standing::narrowed && !was_narrowed)
+      log_warn("subscription_narrowed", {{"client_id", client.session->client_id()}, {"filter", it->first}});
+    client.narrowed = client.narrowed || standing == Standing::narrowed;
+    if (standing == Standing::whole || standing == Standing::narrowed) {
       ++it;
       continue;
     }
+    cut_off = cut_off || standing == Standing::cut_off;
     context_.counters.subscribe_denied.add();
+    log_warn("subscription_denied", {{"client_id", client.session->client_id()}, {"filter", it->first}});
     it = unsubscribe(client, it);
   }
+  return cut_off;
 }
 
 void SubscribeHandler::on(const ExclusiveRevoked& m) {

@@ -45,8 +45,9 @@ class SubscribeHandler {
   /// Sends the retained messages of these filters when all workers have the subscriptions.
   void offer_retained(uint64_t connection, std::vector<std::string> filters);
   SubscriptionMap::iterator unsubscribe(Client& client, SubscriptionMap::iterator it);
-  /// Removes the subscriptions that a connected client may not have any more.
-  void drop_denied(ClientConnection& connection);
+  /// Narrows or removes the subscriptions that the client may not have any more, and logs that. Returns true if one was
+  /// cut off (Standing). A connected client must have its rights.
+  bool apply_rules(Client& client);
   /// Removes the subscription and disconnects the client, because MQTT cannot report the end of one subscription.
   void on(const ExclusiveRevoked& m);
   /// Charges the user for the subscriptions of a session that came from another worker or from the store.
