@@ -1,7 +1,9 @@
 #include "node/flush.h"
 
 #include <algorithm>
+#include <set>
 
+#include "base/counted.h"
 #include "node/route_watch.h"
 #include "service/link/upstream.h"
 #include "service/tally/path_audit.h"
@@ -50,6 +52,7 @@ Flush::Flush(const Parts& parts, admin::FlushRequest request, Done done)
     if (open || ended()) return;
     step_ = Step::scan;
     marked_.clear();
+    last_lines_ = nullptr;
     rounds_ = 0;
     writes_ = std::make_shared<size_t>(0);
   });
@@ -82,7 +85,7 @@ bool Flush::step() {
     case Step::store:
       // The files move their cursor before their commit, so its failure shows only now.
       step_ = Step::deliver;
-      if (delivered()) end(upkeep_only_ ? "" : cause_of_stranded_events(events_));
+      if (delivered()) end(upkeep_only_ ? "" : cause_of_rest());
       return false;
     case Step::ended:
       break;
@@ -124,6 +127,7 @@ void Flush::mark() {
     if (marked.mark()) marked.mark = nullptr;
     feeds = feeds || (marked.mark && feeds_routes(source));
   }
+  if (const agent::Agent* const agent = events_.agent()) last_lines_ = agent->mark_last_lines();
   marks_again_ = feeds && std::cmp_less(rounds_++, std::ranges::count_if(sources, feeds_routes));
   hurry_at_ = loop_.now();
   step_ = Step::deliver;
@@ -182,6 +186,18 @@ Flush::Rows Flush::present_rows() const {
   return rows;
 }
 
+/// Returns why the node still has events although all marks are settled; an empty text if it has none.
+std::string Flush::cause_of_rest() {
+  if (last_lines_) unfinished_ = last_lines_();
+  if (std::string stranded = cause_of_stranded_events(events_); !stranded.empty()) return stranded;
+  std::set<std::string_view> paths;
+  for (const agent::UnfinishedLine& line : unfinished_) paths.insert(line.path);
+  if (paths.empty()) return {};
+  return "the last line of " + std::string(*paths.begin()) +
+         (paths.size() > 1 ? " and of " + counted(paths.size() - 1, "further file") : "") +
+         " has no newline; it may still be written, so it is not sent";
+}
+
 std::string Flush::cause_of_timeout() const {
   if (events_.changing()) return "a change of the settings has not ended within the timeout";
   if (step_ == Step::deliver) return "events still wait at the timeout";
@@ -193,11 +209,16 @@ void Flush::end(std::string cause) {
   Rows rows = upkeep_only_ ? Rows{} : present_rows();
   for (const Marked& marked : marked_)
     if (waits(marked)) rows[{marked.source->route(), marked.source->target()}].ok = false;
+  for (const agent::UnfinishedLine& line : unfinished_) {
+    admin::FlushRow& row = rows[{line.source->route(), line.source->target()}];
+    row.ok = false;
+    row.cause = "no newline at the end of " + line.path;
+  }
   admin::FlushReport report{.cause = std::move(cause)};
   for (auto& [key, row] : rows) {
     // Before the marks, nothing is known about any target.
     if (step_ == Step::scan || step_ == Step::mark) row.ok = false;
-    if (!row.ok) row.cause = cause_of_stall(events_, row.target);
+    if (!row.ok && row.cause.empty()) row.cause = cause_of_stall(events_, row.target);
     const admin::FlushRow& first = first_rows_.try_emplace(key, row).first->second;
     row.dropped -= std::min(row.dropped, first.dropped);
     row.dead_lettered -= std::min(row.dead_lettered, first.dead_lettered);

@@ -23,6 +23,7 @@
 
 #include "node/event_plane.h"
 #include "service/admin/flush_report.h"
+#include "service/agent/agent.h"
 
 namespace ph::node {
 
@@ -62,6 +63,7 @@ class Flush {
   void store();
   port::Task awaited_write();
   Rows present_rows() const;
+  std::string cause_of_rest();
   std::string cause_of_timeout() const;
   void end(std::string cause);
 
@@ -75,7 +77,9 @@ class Flush {
   const Done done_;
   Step step_ = Step::scan;
   std::vector<Marked> marked_;
-  size_t rounds_ = 0;  // of marks, so far
+  agent::UnfinishedLines last_lines_;              // null without an agent
+  std::vector<agent::UnfinishedLine> unfinished_;  // its result, when all else is delivered
+  size_t rounds_ = 0;                              // of marks, so far
   bool marks_again_ = false;
   Instant hurry_at_{};
   Rows first_rows_;

@@ -69,6 +69,31 @@ def inflow(produce):
             running.result()
 
 
+@pytest.mark.parametrize("mode", ["tail", "spool"])
+def test_a_last_line_without_a_newline_is_not_sent_and_fails_the_flush(net, server, mode):
+    edge = sender(net, server, agent={"mode": mode})
+    server.start()
+    edge.start()
+    write(edge, "app", range(3))
+    with open(edge.source_dir / "app.log", "ab", buffering=0) as log:
+        log.write(line("app", 3).encode())
+        done = flush(edge)
+        assert done.returncode == 1 and "app.log has no newline" in done.stdout and "WAITING" in done.stdout, done
+        assert edge.route("all")["delivered"] == 3
+        log.write(b"\n")
+        flushed(edge)
+        assert edge.route("all")["delivered"] == 4
+
+
+def test_a_buffered_writer_does_not_fail_the_flush(net, server):
+    edge = sender(net, server)
+    server.start()
+    edge.start()
+    with inflow(lambda number: append(edge.source_dir / "app.log", b"end\nbegin of %d and its " % number)):
+        wait_until(lambda: (edge.source_dir / "app.log").exists())
+        flushed(edge)
+
+
 @pytest.mark.parametrize("server", ["http", "s3", "kafka", "lsd"], indirect=True)
 def test_the_target_has_all_lines_and_a_crash_repeats_none(net, server):
     edge = sender(net, server)
@@ -138,7 +163,8 @@ def test_it_waits_for_an_event_of_several_lines_but_not_for_a_line_without_its_e
     net.start()
     append(edge.source_dir / "a.log", line("a", 0) + "\n" + line("a", 1))
     append(edge.source_dir / "b.log", line("b", 0) + "\n  continued\n")
-    flushed(edge)
+    done = flush(edge)
+    assert done.returncode == 1 and "a.log has no newline" in done.stdout and "further" not in done.stdout, done
     assert (server.lines("a"), server.lines("b")) == ([line("a", 0)], [line("b", 0)])
 
 

@@ -12,6 +12,7 @@
 #include "service/agent/generation_table.h"
 #include "service/agent/ledger.h"
 #include "service/agent/lost_files.h"
+#include "service/agent/marked_lines.h"
 #include "service/agent/reserved_positions.h"
 #include "service/agent/retirement.h"
 #include "service/agent/scan.h"
@@ -71,6 +72,7 @@ class AgentImpl : public Agent {
     return parts_.running;
   }
   void store_cursors(port::Task done) override;
+  UnfinishedLines mark_last_lines() const override { return MarkedLastLines(parts_); }
   AgentStats stats() const override;
   size_t tracked_files() const override { return table_.size(); }
   SpareFiles spare_files() const override { return retirement_.spare_files(); }

@@ -140,12 +140,21 @@ struct StayingFile {
   std::string reason;
 };
 
+/// A last line without a newline, which a target has not got.
+struct UnfinishedLine {
+  std::string path;
+  const port::EventSource* source = nullptr;
+};
+/// Do not call it after the end of the agent.
+using UnfinishedLines = std::function<std::vector<UnfinishedLine>()>;
+
 /// A condition that an operator must handle. `code` is stable; `code` and `about` identify the alarm.
 struct AgentAlarm {
   std::string code;
   std::string about;
   std::string text;
-  uint64_t count = 1;  // of an incident (service/admin/incident_kinds.h): the total so far
+  uint64_t count = 1;           // of an incident (service/admin/incident_kinds.h): the total so far
+  uint64_t stranded_bytes = 0;  // that wait for the removed target which `about` names
 };
 
 struct AgentStats {  // Large class: one member per metric
@@ -291,6 +300,9 @@ class Agent {
   /// Stores the cursors, and deletes the tail copies that no target needs any more. Then `done` runs, unless the agent
   /// stops before.
   virtual void store_cursors(port::Task done) = 0;
+  /// Notes where the files end now. When the marks of the sources from the same moment are settled, the result lists
+  /// the lines that had begun by now, and that these marks have not waited for.
+  virtual UnfinishedLines mark_last_lines() const = 0;
   virtual AgentStats stats() const = 0;
   /// Returns stats().generations without a visit to each file.
   virtual size_t tracked_files() const = 0;

@@ -243,7 +243,8 @@ void GenerationTable::add_alarms(std::vector<AgentAlarm>& to) const {
     to.push_back({"source_orphaned", "target " + target,
                   std::to_string(kept.bytes) + " bytes in " + counted(kept.files, "source file") +
                       " wait for a target that their route no longer has. The files are kept: configure "
-                      "the target again, or delete the files that `posthouse status --verbose` lists for it"});
+                      "the target again, or delete the files that `posthouse status --verbose` lists for it",
+                  1, kept.bytes});
   if (orphaned_bytes_lost_ > 0)
     to.push_back({"orphaned_bytes_lost", "agent", "of source files vanished while they waited for a removed target",
                   orphaned_bytes_lost_});

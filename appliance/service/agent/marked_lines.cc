@@ -2,10 +2,20 @@
 
 #include <algorithm>
 
+#include "service/agent/agent_source.h"
+
 namespace ph::agent {
+namespace {
+
+constexpr Duration kNewlineWait = std::chrono::seconds(2);  // a buffered writer ends each block within a line
+
+}  // namespace
 
 MarkedLines::MarkedLines(const Parts& parts, const AgentSource& source)
-    : parts_(parts), source_(source), backlogs_(parts.backlogs->youngest(source)) {
+    : parts_(parts),
+      source_(source),
+      backlogs_(parts.backlogs->youngest(source)),
+      newline_by_(parts.loop.now() + kNewlineWait) {
   if (backlogs_.empty()) mark_files();
 }
 
@@ -38,9 +48,30 @@ bool MarkedLines::waits(const Generation& g, uint64_t end) const {
   const Cursor& c = **found;
   if (c.settled >= end) return false;
   if (c.settled < c.read || has_data(c)) return true;
-  // The rest of the file cannot be read now. If it is lost, or a last line without its newline, no wait would help.
+  // The rest of the file cannot be read now. If it is lost, no wait would help.
   // An event of several lines is read again after its timeout, and a file with a fault at the next scan.
-  return !c.end && (c.again || g.seen.unreadable || !g.seen.verified);
+  return !c.end && (c.again || g.seen.unreadable || !g.seen.verified || parts_.loop.now() < newline_by_);
+}
+
+MarkedLastLines::MarkedLastLines(const Parts& parts) : parts_(parts), marked_at_(parts.loop.wall_now()) {
+  parts_.table->each([this](const Generation& g) { ends_.emplace(g.id, g.size); });
+}
+
+/// A file that was in a backlog has no noted end.
+uint64_t MarkedLastLines::marked_end(const Generation& g) const {
+  if (const auto noted = ends_.find(g.id); noted != ends_.end()) return std::min(noted->second, g.size);
+  return from_unix_ms(g.seen.modified_ns / 1'000'000) < marked_at_ ? g.size : 0;
+}
+
+std::vector<UnfinishedLine> MarkedLastLines::operator()() const {
+  std::vector<UnfinishedLine> out;
+  parts_.table->each([&](const Generation& g) {
+    const bool noted = ends_.contains(g.id);
+    for (const auto& c : g.cursors)
+      if (!c->end && c->settled < marked_end(g) && (noted || (c->settled == c->read && !has_data(*c))))
+        out.push_back({parts_.path(g), c->source});
+  });
+  return out;
 }
 
 }  // namespace ph::agent

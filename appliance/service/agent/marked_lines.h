@@ -3,6 +3,9 @@
 //
 // Files in a backlog (backlogs.h) have no cursor yet. If there are any, the ends of all files are marked when the
 // youngest of them has got its cursor. That includes some later lines, but no endless number of them.
+//
+// A last line without a newline may still be written, so it is not sent. The mark gives its writer a moment, and then
+// leaves it to MarkedLastLines, which names the file.
 #pragma once
 
 #include <cstdint>
@@ -30,6 +33,21 @@ class MarkedLines {
   const AgentSource& source_;
   std::map<std::string, Backlogs::Key> backlogs_;    // the youngest file, by directory
   std::vector<std::pair<StreamId, uint64_t>> ends_;  // of the generations that may still wait
+  const Instant newline_by_;
+};
+
+/// See Agent::mark_last_lines().
+class MarkedLastLines {
+ public:
+  explicit MarkedLastLines(const Parts& parts);
+  std::vector<UnfinishedLine> operator()() const;
+
+ private:
+  uint64_t marked_end(const Generation& g) const;
+
+  const Parts& parts_;
+  const WallTime marked_at_;
+  std::map<StreamId, uint64_t> ends_;
 };
 
 }  // namespace ph::agent
