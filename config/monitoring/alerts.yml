@@ -1,4 +1,5 @@
 # Alert rules for Prometheus. Load them with `rule_files` and scrape /metrics of each node as job "posthouse".
+# A rule without the label `severity` takes it from the alarm: warning, error or critical.
 groups:
   - name: posthouse
     rules:
@@ -9,9 +10,12 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} does not answer"
       - alert: PosthouseAlarm
-        expr: posthouse_alarms > 0
+        # Without the alarms that PosthouseDataLost, PosthouseEventsOrphaned and PosthouseGatewaySilent report.
+        expr: >-
+          posthouse_alarms{code!~"events_missing|member_given_up|records_quarantined|spool_orphaned|source_orphaned|cluster_spool_orphaned|spool_copy_stranded"} > 0
+          unless ignoring (about, unit, severity) posthouse_unresolved_loss{code!="commands_expired"} > 0
+          unless (posthouse_alarms{code="gateway_silent"} and on (instance) posthouse_fleet_gateway_silent == 1)
         for: 1m
-        labels: {severity: error}
         annotations:
           summary: "{{ $labels.instance }}: alarm {{ $labels.code }}"
           description: "posthouse status shows its cause."
@@ -40,15 +44,17 @@ groups:
           summary: "{{ $labels.instance }}: events were lost"
           description: "Reason {{ $labels.reason }}. Without a reason, another program removed acknowledged lines from a file."
       - alert: PosthouseDataLost
-        expr: posthouse_unresolved_loss{code!="commands_expired"} > 0 or posthouse_alarms{code=~"events_missing|events_unconfirmed|member_given_up|records_quarantined"} > 0
-        labels: {severity: error}
+        # A node lists at most 100 alarms. A loss whose alarm is not among them counts as an error.
+        expr: >-
+          (posthouse_unresolved_loss{code!="commands_expired"} > 0) * ignoring (about, unit, severity) group_left (severity) (posthouse_alarms > bool 0)
+          or ignoring (severity) label_replace(posthouse_unresolved_loss{code!="commands_expired"} > 0, "severity", "error", "", "")
+          or ignoring (about, unit, severity) posthouse_alarms{code=~"events_missing|member_given_up|records_quarantined"} > 0
         annotations:
           summary: "{{ $labels.instance }} has lost data: {{ $labels.code }} {{ $labels.about }}"
           description: "posthouse audit lists the loss, and posthouse alarms explain {{ $labels.code }} the remedy."
       - alert: PosthouseEventsOrphaned
-        expr: posthouse_alarms{code=~"spool_orphaned|source_orphaned|cluster_spool_orphaned|spool_copy_stranded"} > 0
+        expr: posthouse_alarms{code=~"spool_orphaned|source_orphaned|cluster_spool_orphaned|spool_copy_stranded"} > 0 unless ignoring (about, unit, severity) posthouse_unresolved_loss > 0
         for: 1m
-        labels: {severity: error}
         annotations:
           summary: "{{ $labels.instance }} keeps events that no route delivers ({{ $labels.code }})"
       - alert: PosthouseDeadLetters
@@ -84,7 +90,7 @@ groups:
           summary: "{{ $labels.instance }} drops or refuses messages for durable sessions on node {{ $labels.peer }}"
       - alert: PosthouseClusterMessagesDropped
         expr: increase(posthouse_cluster_peer_dropped_total[10m]) > 0
-        labels: {severity: warning}
+        labels: {severity: error}
         annotations:
           summary: "{{ $labels.instance }} dropped messages for node {{ $labels.peer }} ({{ $labels.reason }})"
       - alert: PosthouseGatewaySilent
@@ -94,9 +100,8 @@ groups:
           summary: "The gateway {{ $labels.gateway }} is silent"
           description: "posthouse fleet show {{ $labels.gateway }} has its last report."
       - alert: PosthouseGatewayAlarm
-        expr: max by (gateway) (posthouse_fleet_gateway_alarms) > 0
+        expr: max by (gateway, severity) (posthouse_fleet_gateway_alarm_severity)
         for: 5m
-        labels: {severity: warning}
         annotations:
           summary: "The gateway {{ $labels.gateway }} has an alarm"
           description: "posthouse fleet show {{ $labels.gateway }} names it."

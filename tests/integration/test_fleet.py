@@ -74,6 +74,7 @@ def test_a_gateway_behind_a_relay_is_listed_with_its_facts(net):
     assert numbers[f'posthouse_fleet_gateway_info{{gateway="shop-1",site="ams",version="{own["version"]}",via="relay"}}'] == "1"
     assert numbers['posthouse_fleet_gateway_certificate_expiry_timestamp_seconds{gateway="shop-1"}'] == f"{end.timestamp():.0f}"
     assert numbers['posthouse_fleet_gateway_alarms{gateway="shop-1"}'] == "1"
+    assert numbers['posthouse_fleet_gateway_alarm_severity{gateway="shop-1",severity="error"}'] == "1"
     assert numbers['posthouse_fleet_gateways{state="online"}'] == "2"
     first = verb(dc, "fleet", "list").stdout.splitlines()[1]
     assert first.split()[:6] == ["shop-1", "online", "ams", "relay", own["version"], "upstream_unreachable"]

@@ -5,12 +5,24 @@
 #include <array>
 #include <ranges>
 
+#include "service/admin/alarm_kinds.h"
 #include "service/admin/prometheus.h"
 
 namespace ph::fleet {
 namespace {
 
-enum GatewayMetric : uint8_t { kInfo, kContact, kSilent, kLag, kWaiting, kAlarms, kDisk, kCertificate, kDiffers };
+enum GatewayMetric : uint8_t {
+  kInfo,
+  kContact,
+  kSilent,
+  kLag,
+  kWaiting,
+  kAlarms,
+  kDisk,
+  kCertificate,
+  kDiffers,
+  kSeverity
+};
 
 constexpr std::array kGatewayFamilies = {
     MetricFamily{"fleet_gateway_info", "Always 1. The labels are gateway, site, version and via (its relay)."},
@@ -23,6 +35,8 @@ constexpr std::array kGatewayFamilies = {
     MetricFamily{"fleet_gateway_certificate_expiry_timestamp_seconds",
                  "Unix time at which the first certificate of the gateway expires."},
     MetricFamily{"fleet_gateway_differs", "1 for a gateway with a lasting difference from its desired state."},
+    MetricFamily{"fleet_gateway_alarm_severity",
+                 "1 for an online gateway with alarms. The label severity is the highest one."},
 };
 
 }  // namespace
@@ -55,6 +69,14 @@ std::string gateway_metrics(const Registry& registry, Now now) {
     if (online && state && state->disk_free_bytes) add(kDisk, *state->disk_free_bytes);
     if (state && state->certificate_end) add(kCertificate, *state->certificate_end);
     if (row.record.differs()) add(kDiffers, 1);
+    if (online && state && !state->alarms.empty()) {
+      const size_t size = labels.size();
+      const auto severity =
+          std::min(static_cast<admin::Severity>(state->alarms.front().severity), admin::Severity::critical);
+      labels.append("\",severity=\"").append(admin::name(severity));
+      add(kSeverity, 1);
+      labels.resize(size);
+    }
     labels.append("\",site=\"").append(escaped_label(row.report.site));
     labels.append("\",version=\"").append(escaped_label(version_of(row)));
     labels.append("\",via=\"").append(escaped_label(row.via));
