@@ -215,7 +215,7 @@ int remove_ban(const AccessOptions& o) {
   return change(
       o, "DELETE",
       std::string(admin::kBannedPath) + "/" + std::string(security::name(*by)) + "/" + http::percent_encode(o.who.text),
-      {}, "no longer banned: " + o.who.text);
+      {}, "removed the ban of " + o.who.text);
 }
 
 // --- the verbs
