@@ -17,6 +17,7 @@
 #include "io/cluster_keys_file.h"
 #include "io/config_file.h"
 #include "io/config_files.h"
+#include "node/stranded_queues.h"
 
 namespace ph {
 namespace {
@@ -48,6 +49,21 @@ host::QueueDecision own_decisions(const std::vector<host::Queue>& queues, const 
   };
   add_fitting(all.moves, out.moves);
   add_fitting(all.drops, out.drops);
+  return out;
+}
+
+/// Returns the content of those queues that have any.
+std::vector<config::StrandedQueue> waiting_in(const std::vector<host::Queue>& queues,
+                                              const std::vector<admin::RouteRow>& rows) {
+  std::vector<config::StrandedQueue> out;
+  for (const admin::RouteRow& row : rows) {
+    const auto is_row = [&](const host::Queue& q) {
+      return q.route == row.route && q.target == row.target && !q.empty();
+    };
+    if (std::ranges::any_of(queues, is_row))
+      out.push_back(
+          {row.route, row.target, row.counters.queued, row.counters.queued_bytes + row.counters.unread_bytes});
+  }
   return out;
 }
 
@@ -154,7 +170,8 @@ Result<NodeConfig::Checked> NodeConfig::prepare(const Step& step) const {
   if (node_.assembly().events().changing())  // its queues are unknown meanwhile
     return fail(config::errors::unavailable, "the node is applying another change of its routes");
   std::vector<host::Queue> queues;
-  for (const admin::RouteRow& row : node_.monitor().routes().rows())
+  const std::vector<admin::RouteRow> rows = node_.monitor().routes().rows();
+  for (const admin::RouteRow& row : rows)
     queues.push_back(
         {row.route, row.target, row.counters.queued, row.counters.unread_bytes, row.counters.awaiting_far > 0});
   host::remove_read(queues, fresh);
@@ -165,9 +182,19 @@ Result<NodeConfig::Checked> NodeConfig::prepare(const Step& step) const {
                   fmt::format("unsent events of {0} would have no reader; choose --move-queued {0}=NEW_TARGET or "
                               "--drop-queued {0}",
                               queue.name()));
-  if (plan.moves.empty() && plan.drops.empty()) return Checked{std::move(fresh), {}, std::move(unsafe)};
-  return Checked{std::move(fresh), host::queues_document(std::to_string(node_.loop().random().next()), plan),
-                 std::move(unsafe)};
+  Checked out{std::move(fresh), {}, std::move(unsafe), waiting_in(plan.undecided, rows)};
+  if (!plan.moves.empty() || !plan.drops.empty())
+    out.queue_decisions = host::queues_document(std::to_string(node_.loop().random().next()), plan);
+  return out;
+}
+
+std::vector<config::StrandedQueue> NodeConfig::stranded() const {
+  return node::stranded_queues(node_.assembly().events());
+}
+
+std::vector<config::StrandedQueue> NodeConfig::stranded_by(const Step& step) const {
+  auto checked = prepare(step);
+  return checked ? std::move(checked->stranded) : std::vector<config::StrandedQueue>();
 }
 
 Result<> NodeConfig::check(const Step& step) const {

@@ -25,6 +25,8 @@ class NodeConfig final : public config::Target {
   const std::string& file() const override { return file_; }
   bool joins() const override { return node_.assembly().settings()->cluster.discovers(); }
   Result<> check(const Step& step) const override;
+  std::vector<config::StrandedQueue> stranded() const override;
+  std::vector<config::StrandedQueue> stranded_by(const Step& step) const override;
   void apply(const Step& step, table::Done done) override;
   void store(const config::Position& position, port::Task done) override;
 
@@ -33,6 +35,7 @@ class NodeConfig final : public config::Target {
     settings::Settings settings;
     std::string queue_decisions;
     std::vector<settings::Diagnostic> unsafe;
+    std::vector<config::StrandedQueue> stranded;  // only by a revert
   };
   Result<Checked> prepare(const Step& step) const;
   bool is_way_back(const config::Overlay& overlay) const;

@@ -9,6 +9,7 @@
 #include "host/update/versions.h"
 #include "io/config_file.h"
 #include "io/tls/pki_files.h"
+#include "node/stranded_queues.h"
 #include "service/admin/error_json.h"
 #include "service/dashboard/browser.h"
 #include "service/dashboard/categories_api.h"
@@ -231,7 +232,10 @@ void Dashboard::record(const admin::Status& status, bool last) {
   if (parts_.assembly.peers())
     for (const port::Peers::Node& peer : parts_.assembly.peers()->nodes()) peers.insert(peer.name);
   if (std::exchange(recorded_with_, parts_.assembly.settings()) != parts_.assembly.settings()) recorder_->note_reload();
-  recorder_->sample(status, peers);
+  uint64_t stranded_bytes = 0;
+  for (const config::StrandedQueue& queue : node::stranded_queues(parts_.assembly.events()))
+    stranded_bytes += queue.bytes;
+  recorder_->sample(status, peers, stranded_bytes);
   // Most gateways have no dashboard, and cheap flash.
   if (!in_use().api.bind.empty() || parts_.assembly.peers()) recorder_->save(last);
 }

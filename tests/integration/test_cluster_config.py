@@ -67,6 +67,20 @@ def test_a_node_refuses_a_change_or_stops_at_it_until_the_operator_decides(net, 
     wait_until(lambda: "configuration_failed" not in alarms(r), step=0.3)
 
 
+def test_fast_forward_fails_if_the_newest_revision_fails_too(net, make_cluster):
+    cluster = make_cluster("a", replicants="r", broker=LIMIT, **EVENTS)
+    a, r = cluster
+    r.tables["receiver"] = {"link": f"127.0.0.1:{net.ports.take()}"}  # which needs the route
+    r.write_config()
+    cluster.start()
+    r.kill()
+    assert change(a, "/apply", text=edited(a, 12, route=None)) is None
+    r.start(60)
+    wait_states(a, a="current", r="failed")
+    done = a.verb("config", "fast-forward", "r")
+    assert done.returncode != 0 and "NOT_APPLIED" in done.stderr and limit_of(r) == 10
+
+
 def test_a_node_without_a_quorum_uses_its_own_timer_and_its_stored_copy(make_cluster, full):
     if not full:
         pytest.skip("long form: waits for a minute, and needs a cut before a deadline")

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <thread>
 
+#include "base/counted.h"
 #include "base/join.h"
 #include "base/printable.h"
 #include "codec/json/read.h"
@@ -64,6 +65,29 @@ std::string pending_text(const json::object& document) {
                      text_field(pending->get_object(), "confirm_until"));
 }
 
+/// Returns a line for each queue in the list `name` of the nodes.
+std::string stranded_text(const json::object& document, std::string_view name, std::string_view heading) {
+  std::string out;
+  for_each_object(document, "nodes", [&](const json::object& node) {
+    for_each_object(node, name, [&](const json::object& queue) {
+      const std::string route = text_field(queue, "route"), target = text_field(queue, "target");
+      out +=
+          printable(fmt::format(
+              "  node {}, {}{}{}: {}, {}", text_field(node, "node"), route, route.empty() || target.empty() ? "" : "/",
+              target, counted(number_field(queue, "events"), "event"), counted(number_field(queue, "bytes"), "byte"))) +
+          "\n";
+    });
+  });
+  return out.empty() ? out : std::string(heading) + "\n" + out;
+}
+
+std::string kept_text(const json::object& document) {
+  if (!document.contains("kept") || texts_at(document, "kept").empty()) return {};
+  return "Not rolled back, so that removed credentials stay invalid: " +
+         printable(join_texts(texts_at(document, "kept"))) +
+         "\nIf they were removed by mistake, add --restore-credentials\n";
+}
+
 std::string outcome_text(const json::object& document) {
   std::string out =
       fmt::format("cluster keys: revision {}, {}\n", number_field(document, "revision"), text_field(document, "state"));
@@ -75,7 +99,8 @@ std::string outcome_text(const json::object& document) {
                text_field(n, "error")});
   });
   if (!nodes.empty()) nodes.print(out, 4);
-  return out + pending_text(document);
+  return out + kept_text(document) + stranded_text(document, "stranded", kStrandedHeading) + pending_text(document) +
+         stranded_text(document, "stranded_by_revert", "A revert would leave these events without a reader:");
 }
 
 /// Adds the answer for the file to that for the cluster keys.
@@ -96,7 +121,8 @@ std::optional<ClusterChange> ClusterChange::find(const std::string& path, Config
   HelperAnswer state = out.ask("GET", "/document");
   out.shared_ = state.document["shared"] == true;
   out.pending_ = state.document["pending"].is_object();
-  if (state.exit != 0 || (state.document["from_file"] == true && !out.shared_ && !out.pending_)) return std::nullopt;
+  const bool only_file = state.document["from_file"] == true && state.document["replaced"].is_null();
+  if (state.exit != 0 || (only_file && !out.shared_ && !out.pending_)) return std::nullopt;
   return out;
 }
 

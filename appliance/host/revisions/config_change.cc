@@ -539,6 +539,20 @@ HelperAnswer ConfigChange::confirm() {
       0, fmt::format("revision {} is confirmed", number), {{"schema", 1}, {"revision", number}, {"state", "applied"}}};
 }
 
+/// Returns the events that wait for targets of the pending revision alone. They never prevent a revert, which may be
+/// the only way back to the machine.
+std::vector<Queue> ConfigChange::stranded_by_revert(const RevisionLog& log, const PendingChange& pending) const {
+  const auto earlier = settings_in(log.text(pending.previous).value_or(std::string()));
+  auto planned = earlier ? plan(*earlier, read_current(), {}) : QueuePlan();
+  if (!planned) return {};
+  std::erase_if(planned->undecided, [&](const Queue& q) {
+    return q.empty() || std::ranges::any_of(pending.moves, [&](const QueueMove& m) {
+             return m.to_route == q.route && m.to_target == q.target;
+           });
+  });
+  return std::move(planned->undecided);
+}
+
 HelperAnswer ConfigChange::revert(std::optional<uint64_t> revision) {
   auto log = open(kRevertLockWait);
   if (!log) return failure(log.error());
@@ -549,6 +563,7 @@ HelperAnswer ConfigChange::revert(std::optional<uint64_t> revision) {
   }
   const uint64_t number = pending->revision, previous = pending->previous;
   const std::string unconfirmed = read_current();
+  const std::vector<Queue> stranded = stranded_by_revert(*log, *pending);
   if (const auto back = take_back(*log, RevisionState::reverted, false); !back) return failure(back.error());
   std::string text = fmt::format("revision {} was taken back; revision {} is in use", number, log->current());
   if (const auto undone = access_differences(unconfirmed, read_current()); !undone.empty())
@@ -556,8 +571,11 @@ HelperAnswer ConfigChange::revert(std::optional<uint64_t> revision) {
   if (log->current() != previous)
     text += fmt::format("\nIt keeps the {}. If they were a mistake: posthouse config rollback {} --restore-credentials",
                         log->find(log->current())->origin, previous);
-  return {
-      0, std::move(text), {{"schema", 1}, {"revision", log->current()}, {"state", "applied"}, {"reverted", number}}};
+  if (!stranded.empty()) text.append("\n").append(kStrandedHeading);
+  for (const Queue& q : stranded) text += "\n  " + text_of(q);
+  json::object document{{"schema", 1}, {"revision", log->current()}, {"state", "applied"}, {"reverted", number}};
+  document["queues"] = to_array(stranded);
+  return {0, std::move(text), std::move(document)};
 }
 
 HelperAnswer ConfigChange::boot() {
@@ -612,10 +630,11 @@ HelperAnswer ConfigChange::history() {
     log.set_state(number, RevisionState::applied);  // as the next change stores it
     log.set_current(number);
   }
+  const bool edit_in_use = used && log.text(log.current()) != now;  // it has no revision yet, or replaces a pending one
   admin::TextTable table({"revision", "applied", "version", "state", "origin"});
   json::array rows;
   for (const Revision& r : log.revisions()) {
-    const bool current = r.number == log.current();
+    const bool current = r.number == log.current() && !edit_in_use;
     table.add({std::to_string(r.number) + (current ? " *" : ""), admin::rfc3339(r.applied_at), r.version,
                std::string(name_of(r.state)), r.origin});
     rows.push_back(json::object{{"revision", r.number},
@@ -636,9 +655,10 @@ HelperAnswer ConfigChange::history() {
   }
   if (!now.empty() && used && log.revisions().empty())
     text += "posthouse.toml has no revision yet; the next change stores it as one\n";
-  else if (!now.empty() && log.text(log.current()) != now && !log.pending())
-    text += used ? "posthouse.toml was edited since; the next change stores it as a revision\n"
-                 : "posthouse.toml was edited since, and the node does not use the edit\n";
+  else if (!now.empty() && log.text(log.current()) != now && (used || !log.pending()))
+    text +=
+        used ? "posthouse.toml was edited since, and the node uses the edit; the next change stores it as a revision\n"
+             : "posthouse.toml was edited since, and the node does not use the edit\n";
   return {0, std::move(text), std::move(document)};
 }
 

@@ -33,6 +33,10 @@ namespace ph::host {
 inline constexpr const char* kRestoreOrigin = "restore";
 inline constexpr const char* kPlanOrigin = "fleet plan";
 
+/// Precedes a list of queues without a reader.
+inline constexpr const char* kStrandedHeading =
+    "These events stay on disk, and are not delivered until their route and target are configured again:";
+
 /// Shortest and longest time for confirmation.
 inline constexpr Duration kConfirmMin = 5s, kConfirmMax = std::chrono::hours(24);
 /// Time after which an apply that was killed is taken back.
@@ -86,6 +90,7 @@ class ConfigChange {
   HelperAnswer change(RevisionLog& log, const std::string& text, const ChangeOptions& options, std::string origin);
   Result<QueuePlan> plan(const settings::Settings& fresh, const std::string& before,
                          const QueueDecision& decision) const;
+  std::vector<Queue> stranded_by_revert(const RevisionLog& log, const PendingChange& pending) const;
   HelperAnswer activate(RevisionLog& log, const Change& change, const ChangeOptions& options);
   Result<> use(const std::string& before, const std::string& after);
   Result<> reload(const std::string& socket, const std::string& next_socket);

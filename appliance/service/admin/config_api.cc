@@ -96,6 +96,7 @@ void ConfigApi::add_routes(http::Router& router) {
       {.summary = "Lists the revisions of the cluster settings, the oldest first.", .response = fields.history});
   add(router, "GET", "/history/{revision}", &ConfigApi::revision,
       {.summary = "Returns the configuration that a rollback to the revision would give.",
+       .query = {{"restore_credentials", "boolean", "As for the rollback."}},
        .response = fields.revision});
   add(router, "GET", "/nodes", &ConfigApi::nodes,
       {.summary = "Returns the revision and state of each node.", .response = fields.outcome});
@@ -122,7 +123,7 @@ void ConfigApi::add_changes(http::Router& router) {
   change("/apply", &ConfigApi::apply, "Changes the cluster settings on all nodes.",
          {text, base, confirm, moves, drops});
   change("/rollback", &ConfigApi::rollback, "Uses the cluster settings of an earlier revision again.",
-         {{"revision", "integer", "Default: the one before the newest."},
+         {{"revision", "integer", "Default: the one that was in use before the last change."},
           base,
           confirm,
           moves,
@@ -138,11 +139,11 @@ std::string ConfigApi::text_in_use() const {
   return settings::write_tree(settings::read_tree(applier_.position().overlay.over(target_.file())));
 }
 
-config::Coordinator::Done ConfigApi::responder(const http::ExchangePtr& exchange) const {
-  return [this, exchange](const Result<config::NodeStates>& states) {
+config::Coordinator::Done ConfigApi::responder(const http::ExchangePtr& exchange, std::vector<std::string> kept) const {
+  return [this, exchange, kept = std::move(kept)](const Result<config::NodeStates>& states) {
     if (!states && states.error().code != config::errors::unchanged)
       return respond_config_error(*exchange, states.error());
-    exchange->respond(200, change_outcome_json(applier_, states ? &*states : nullptr));
+    exchange->respond(200, change_outcome_json(applier_, states ? &*states : nullptr, kept));
   };
 }
 
@@ -165,9 +166,11 @@ Result<> ConfigApi::revision(const http::ExchangePtr& exchange, const Body&) {
   const std::string& digits = exchange->parameter("revision");
   const auto number = number_at_start<uint64_t>(digits);
   if (std::to_string(number) != digits) return fail(config::errors::not_found, "there is no revision " + digits);
-  PH_ASSIGN(config::Overlay overlay, config::read_overlay(tables_, number));
-  overlay.file_keys.clear();
-  exchange->respond(200, revision_json(number, overlay.over(target_.file())));
+  const std::string* const restores = exchange->query().find("restore_credentials");
+  if (restores && *restores != "true" && *restores != "false")
+    return fail(kBadConfigRequest, "restore_credentials must be true or false");
+  PH_ASSIGN(const RollbackPlan plan, plan_rollback(number, restores && *restores == "true"));
+  exchange->respond(200, revision_json(plan));
   return {};
 }
 
@@ -199,6 +202,7 @@ Result<ConfigEdit> ConfigApi::read_edit(const Body& body) const {
 Result<config::Proposal> ConfigApi::proposal_of(const http::Exchange& exchange, const Body& body,
                                                 std::string keys) const {
   config::Proposal out{.overlay = {.keys = std::move(keys)}, .base = revision_field(body, "base")};
+  if (out.base == 0U && applier_.replaced()) out.base = applier_.position().used;  // /document shows the file as 0
   if (!tables_.shared() && !out.overlay.keys.empty()) out.overlay.file_keys = settings::cluster_keys(target_.file());
   config::Revision& made = out.revision;
   const uint64_t seconds = number_field(body, "confirm_seconds");
@@ -251,16 +255,32 @@ Result<> ConfigApi::apply(const http::ExchangePtr& exchange, const Body& body) {
   return {};
 }
 
+Result<RollbackPlan> ConfigApi::plan_rollback(uint64_t revision, bool restore_credentials) const {
+  PH_ASSIGN(config::Overlay overlay, config::read_overlay(tables_, revision));
+  const std::string used = text_in_use();
+  settings::CorrectedText corrected = settings::keep_removals(
+      overlay.keys.empty() ? settings::cluster_keys(target_.file()) : overlay.keys, settings::cluster_keys(used));
+  RollbackPlan out{.revision = revision, .keys = std::move(overlay.keys)};
+  if (!corrected.kept.empty() && !restore_credentials) {
+    out.keys = std::move(corrected.text);
+    out.kept = std::move(corrected.kept);
+  }
+  out.text = config::Overlay{.keys = out.keys}.over(target_.file());
+  out.changed = settings::differences(used, out.text);
+  // If only the credentials were to return, the keys in use stay, and the coordinator finds that nothing changes.
+  if (!out.kept.empty() && out.changed.empty()) out.keys = applier_.replaced() ? "" : applier_.position().overlay.keys;
+  return out;
+}
+
 Result<> ConfigApi::rollback(const http::ExchangePtr& exchange, const Body& body) {
-  const uint64_t number = revision_field(body, "revision").value_or(applier_.newest(applier_.newest().number).number);
-  PH_ASSIGN(config::Overlay overlay, config::read_overlay(tables_, number));
-  const settings::CorrectedText corrected =
-      settings::keep_removals(overlay.keys.empty() ? settings::cluster_keys(target_.file()) : overlay.keys,
-                              settings::cluster_keys(text_in_use()));
-  const bool corrects = !corrected.kept.empty() && !flag_field(body, "restore_credentials");
-  PH_ASSIGN(config::Proposal proposal, proposal_of(*exchange, body, corrects ? corrected.text : overlay.keys));
-  proposal.revision.origin = "rollback to " + std::to_string(number) + (corrects ? kWithoutRemoved : "");
-  coordinator_.propose(std::move(proposal), responder(exchange));
+  const uint64_t last =
+      applier_.replaced() ? applier_.position().used : applier_.newest(applier_.newest().number).number;
+  PH_ASSIGN(RollbackPlan plan,
+            plan_rollback(revision_field(body, "revision").value_or(last), flag_field(body, "restore_credentials")));
+  PH_ASSIGN(config::Proposal proposal, proposal_of(*exchange, body, std::move(plan.keys)));
+  proposal.revision.origin =
+      "rollback to " + std::to_string(plan.revision) + (plan.kept.empty() ? "" : kWithoutRemoved);
+  coordinator_.propose(std::move(proposal), responder(exchange, std::move(plan.kept)));
   return {};
 }
 

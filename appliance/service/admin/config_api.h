@@ -5,6 +5,7 @@
 #include <boost/json/object.hpp>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "service/config/coordinator.h"
 #include "service/http/router.h"
@@ -14,6 +15,7 @@ namespace ph::admin {
 inline constexpr std::string_view kConfigsPath = "/api/v5/configs";
 
 struct ConfigEdit;
+struct RollbackPlan;
 
 class ConfigApi {
  public:
@@ -47,7 +49,8 @@ class ConfigApi {
   std::string text_in_use() const;
   Result<ConfigEdit> read_edit(const Body& body) const;
   Result<config::Proposal> proposal_of(const http::Exchange& exchange, const Body& body, std::string keys) const;
-  config::Coordinator::Done responder(const http::ExchangePtr& exchange) const;
+  Result<RollbackPlan> plan_rollback(uint64_t revision, bool restore_credentials) const;
+  config::Coordinator::Done responder(const http::ExchangePtr& exchange, std::vector<std::string> kept = {}) const;
 
   const table::TableStore& tables_;
   const config::Target& target_;

@@ -13,21 +13,32 @@ namespace {
 
 namespace json = boost::json;
 
+constexpr Column<config::StrandedQueue> kStrandedColumns[] = {
+    {"route", "string", "Empty for source files whose target is gone already.", PH_VALUE(row.route)},
+    {"target", "string", "Empty for the whole spool of a removed route.", PH_VALUE(row.target)},
+    {"events", "integer", "At least so many; lines of files that are not read yet have only bytes.",
+     PH_VALUE(row.events)},
+    {"bytes", "integer", "", PH_VALUE(row.bytes)},
+};
+
 constexpr Column<config::NodeState> kNodeStateColumns[] = {
     {"node", "string", "", PH_VALUE(row.node)},
-    {"state", "current|behind|failed|skipped|unreachable", "current, behind, failed, skipped or unreachable.",
-     PH_VALUE(row.state)},
+    {"state", "current|behind|failed|skipped|replaced|unreachable",
+     "current, behind, failed, skipped, replaced (by an edit of posthouse.toml) or unreachable.", PH_VALUE(row.state)},
+    {"revision", "integer", "Revision in use.", PH_VALUE(row.revision)},
+    {"error", "string", "", PH_VALUE(row.error)},
+    {"stranded", "array", "Events that wait for a route or target which is not configured.",
+     PH_NESTED(kStrandedColumns, row.stranded)},
+    {"stranded_by_revert", "array", "Events that a revert of the pending change would add to them.",
+     PH_NESTED(kStrandedColumns, row.stranded_by_revert)},
+};
+
+constexpr Column<config::NodeState> kNodeCheckColumns[] = {
+    {"node", "string", "", PH_VALUE(row.node)},
+    {"state", "accepted|refused|unreachable", "accepted, refused or unreachable.", PH_VALUE(row.state)},
     {"revision", "integer", "Revision in use.", PH_VALUE(row.revision)},
     {"error", "string", "", PH_VALUE(row.error)},
 };
-
-/// The same rows have other states as the result of a check.
-Properties node_check_fields() {
-  Properties out = fields_of(kNodeStateColumns);
-  *std::ranges::find(out, "state", &http::Property::name) = {"state", "accepted|refused|unreachable",
-                                                             "accepted, refused or unreachable."};
-  return out;
-}
 
 struct PendingChange {
   const config::Revision& revision;
@@ -55,12 +66,21 @@ struct ChangeOutcome {
   const config::Applier& applier;
   bool changed;
   config::NodeStates nodes;
+  const std::vector<std::string>& kept;
+
+  std::string state() const {
+    if (!changed) return "unchanged";
+    return applier.replaced() ? config::NodeState::kReplaced : applier.newest().state;
+  }
 };
+
+constexpr std::string_view kKeptHelp = "Removed credentials that a rollback does not restore.";
 
 constexpr Column<ChangeOutcome> kChangeOutcomeColumns[] = {
     {"revision", "integer", "Newest revision.", PH_VALUE(row.applier.newest().number)},
-    {"state", "string", "applied, pending or unchanged.",
-     PH_VALUE(row.changed ? row.applier.newest().state : "unchanged")},
+    {"state", "string", "applied, pending, unchanged, or replaced (by an edit of posthouse.toml).",
+     PH_VALUE(row.state())},
+    {"kept", "string[]", kKeptHelp, PH_VALUE(row.kept)},
     {"", "object", "", PH_NESTED(kPendingColumns, row.applier)},
     {"nodes", "array", "", PH_NESTED(kNodeStateColumns, row.nodes)},
 };
@@ -111,18 +131,22 @@ struct ConfigInUse {
 constexpr Column<ConfigInUse> kConfigInUseColumns[] = {
     {"text", "string", kConfigTextHelp,
      PH_VALUE(settings::without_secrets(row.applier.position().overlay.over(row.target.file())))},
-    {"revision", "integer", kRevisionHelp, PH_VALUE(row.applier.position().used)},
+    {"revision", "integer", kRevisionHelp, PH_VALUE(row.applier.in_use())},
+    {"replaced", "integer?", "Revision that an edit of posthouse.toml has replaced.",
+     PH_VALUE_IF(row.applier.replaced(), row.applier.position().used)},
     {"node", "string", "", PH_VALUE(row.target.name())},
     {"shared", "boolean", "Whether changes reach a cluster.", PH_VALUE(row.tables.shared())},
     {"writable", "boolean", "false: the node has no quorum.", PH_VALUE(row.tables.current())},
     {"from_file", "boolean", "Whether the revision leaves all settings to posthouse.toml.",
-     PH_VALUE(row.applier.position().overlay.keys.empty())},
+     PH_VALUE(row.applier.position().overlay.keys.empty() || row.applier.replaced())},
     {"", "object", "", PH_NESTED(kPendingColumns, row.applier)},
 };
 
-constexpr Column<std::pair<uint64_t, std::string>> kRevisionTextColumns[] = {
-    {"revision", "integer", kRevisionHelp, PH_VALUE(row.first)},
-    {"text", "string", kConfigTextHelp, PH_VALUE(settings::without_secrets(row.second))},
+constexpr Column<RollbackPlan> kRevisionTextColumns[] = {
+    {"revision", "integer", kRevisionHelp, PH_VALUE(row.revision)},
+    {"text", "string", kConfigTextHelp, PH_VALUE(settings::without_secrets(row.text))},
+    {"changed", "string[]", "Settings that differ from those in use, also if only in a secret.", PH_VALUE(row.changed)},
+    {"kept", "string[]", kKeptHelp, PH_VALUE(row.kept)},
 };
 
 struct ShownRevision {
@@ -144,7 +168,7 @@ constexpr Column<ShownRevision> kRevisionColumns[] = {
 
 json::value revisions_array(const config::Applier& applier) {
   json::array out;
-  const uint64_t newest = applier.newest().number;
+  const uint64_t newest = applier.replaced() ? 0 : applier.newest().number;
   for (const config::Revision& each : applier.log().revisions)
     out.push_back(row_json(kRevisionColumns, {each, newest}));
   return out;
@@ -169,7 +193,7 @@ constexpr Column<ConfigEdit> kVerdictColumns[] = {
               std::ranges::count(row.nodes, config::NodeState::kRefused, &config::NodeState::state) == 0)},
     {"diagnostics", "array", "Errors, warnings and notes with severity, line, column, message and hint.",
      PH_UNLISTED(kDiagnosticColumns, row.outcome.diagnostics)},
-    {"changed", "string[]", "Settings that differ from those in use.", PH_VALUE(row.changed)},
+    {"changed", "string[]", "Settings that differ from those in use, also if only in a secret.", PH_VALUE(row.changed)},
     {"node_keys", "string[]", "Changes that only posthouse.toml can make.", PH_VALUE(row.node_keys)},
     {"as_file", "boolean", "Whether the cluster settings equal those in posthouse.toml.", PH_VALUE(row.as_file)},
 };
@@ -177,7 +201,7 @@ constexpr Column<ConfigEdit> kVerdictColumns[] = {
 constexpr Column<ConfigEdit> kReviewColumns[] = {
     {"", "object", "", PH_NESTED(kVerdictColumns, row)},
     {"text", "string", "The configuration in the form of /document.", PH_VALUE(settings::without_secrets(row.text))},
-    {"nodes", "array", "", PH_VALUE(nested_json(kNodeStateColumns, row.nodes)), node_check_fields},
+    {"nodes", "array", "", PH_NESTED(kNodeCheckColumns, row.nodes)},
 };
 
 }  // namespace
@@ -195,12 +219,13 @@ std::string config_history_json(const config::Applier& applier) {
   return row_text(kConfigHistoryColumns, applier);
 }
 
-std::string revision_json(uint64_t number, const std::string& text) {
-  return row_text(kRevisionTextColumns, {number, text});
+std::string revision_json(const RollbackPlan& plan) {
+  return row_text(kRevisionTextColumns, plan);
 }
 
-std::string change_outcome_json(const config::Applier& applier, const config::NodeStates* nodes) {
-  return row_text(kChangeOutcomeColumns, {applier, nodes != nullptr, nodes ? *nodes : config::NodeStates()});
+std::string change_outcome_json(const config::Applier& applier, const config::NodeStates* nodes,
+                                const std::vector<std::string>& kept) {
+  return row_text(kChangeOutcomeColumns, {applier, nodes != nullptr, nodes ? *nodes : config::NodeStates(), kept});
 }
 
 std::string verdict_json(const ConfigEdit& edit) {

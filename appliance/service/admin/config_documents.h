@@ -24,13 +24,23 @@ struct ConfigEdit {
   config::NodeStates nodes;  // that have checked it
 };
 
+/// The effect of a rollback. The preview and the rollback itself both come from it.
+struct RollbackPlan {
+  uint64_t revision = 0;
+  std::string keys;                  // of the overlay
+  std::string text;                  // the whole configuration, with its secrets
+  std::vector<std::string> changed;  // settings that differ from those in use
+  std::vector<std::string> kept;     // removed credentials, which do not return
+};
+
 std::string config_schema_json();
 std::string config_in_use_json(const table::TableStore& tables, const config::Target& target,
                                const config::Applier& applier);
 std::string config_history_json(const config::Applier& applier);
-std::string revision_json(uint64_t number, const std::string& text);
-/// `nodes` is null if nothing has changed.
-std::string change_outcome_json(const config::Applier& applier, const config::NodeStates* nodes);
+std::string revision_json(const RollbackPlan& plan);
+/// `nodes` is null if nothing has changed. `kept`: of a RollbackPlan.
+std::string change_outcome_json(const config::Applier& applier, const config::NodeStates* nodes,
+                                const std::vector<std::string>& kept);
 std::string verdict_json(const ConfigEdit& edit);
 std::string review_json(const ConfigEdit& edit);
 

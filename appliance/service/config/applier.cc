@@ -68,6 +68,17 @@ std::optional<Duration> Applier::time_left() const {
   return deadline_ - loop_.now();
 }
 
+bool Applier::replaced() const {
+  return !position_.overlay.keys.empty() && !position_.overlay.applies_to(target_.file());
+}
+
+std::vector<StrandedQueue> Applier::stranded_by_revert() const {
+  const Revision* const at = present();
+  if (!at || at->state != Revision::kPending) return {};
+  const auto back = step_to(newest(at->number));
+  return back ? target_.stranded_by(*back) : std::vector<StrandedQueue>();
+}
+
 void Applier::tick() {
   timer_->start(caught_up_ ? kTickAtStart : kTick, [this] { tick(); });
   record_expiry();

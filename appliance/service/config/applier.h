@@ -7,9 +7,11 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "port/loop.h"
 #include "service/config/change_log.h"
+#include "service/config/stranded_queue.h"
 
 namespace ph::config {
 
@@ -30,6 +32,9 @@ class Target {
   virtual bool joins() const = 0;
   /// Checks a step without an effect. Errors: config.invalid, config.events_waiting
   virtual Result<> check(const Step& step) const = 0;
+  /// Return the queues without a reader: now, and those that the step would add.
+  virtual std::vector<StrandedQueue> stranded() const = 0;
+  virtual std::vector<StrandedQueue> stranded_by(const Step& step) const = 0;
   /// Checks and applies a step. After an error the node has its previous settings. `done` may run inside the call.
   virtual void apply(const Step& step, table::Done done) = 0;
   /// Stores the position for the next start.
@@ -60,6 +65,12 @@ class Applier {
   Revision newest(uint64_t before = UINT64_MAX) const;
   /// Returns the time until the deadline of the last revision; nullopt unless it is pending and valid.
   std::optional<Duration> time_left() const;
+  /// Returns true if an edit of posthouse.toml has replaced the revision at the position; see Overlay::file_keys.
+  bool replaced() const;
+  /// Returns the number of the revision whose settings the node uses; 0: those of its file.
+  uint64_t in_use() const { return replaced() ? 0 : position_.used; }
+  /// Returns the queues that would lose their reader if the pending revision were taken back now.
+  std::vector<StrandedQueue> stranded_by_revert() const;
   bool behind() const { return busy_ || position_.id != newest().id; }
 
   struct Failure {

@@ -25,6 +25,16 @@ Error error_of(const NodeState& refused) {
   return out;
 }
 
+/// Returns a callback that passes the states on, or an error if a revision fails on this node.
+Coordinator::Done unless_failed(std::string node, Coordinator::Done done) {
+  return [node = std::move(node), done = std::move(done)](Result<NodeStates> states) {
+    if (!states) return done(std::move(states));
+    const auto found = std::ranges::find(*states, node, &NodeState::node);
+    if (found == states->end() || found->state != NodeState::kFailed) return done(std::move(states));
+    done(fail(errors::not_applied, "node " + node + ": " + found->error));
+  };
+}
+
 }  // namespace
 
 struct Coordinator::Request {
@@ -49,8 +59,11 @@ Coordinator::Coordinator(port::Loop& loop, table::TableStore& tables, port::Peer
 
 NodeState Coordinator::answer(const Request& request) {
   if (request.kind == Request::kState) {
-    NodeState out{.state = NodeState::kCurrent, .revision = applier_.position().used};
+    NodeState out{.state = NodeState::kCurrent, .revision = applier_.in_use()};
+    out.stranded = target_.stranded();
+    out.stranded_by_revert = applier_.stranded_by_revert();
     if (out.revision != applier_.newest().number) out.state = NodeState::kSkipped;
+    if (applier_.replaced()) out.state = NodeState::kReplaced;
     if (applier_.behind()) out.state = NodeState::kBehind;
     if (const auto& failure = applier_.failure()) {
       out.state = NodeState::kFailed;
@@ -209,9 +222,10 @@ void Coordinator::await_nodes(uint64_t writes, Instant until, Done done) {
 void Coordinator::skip(const std::string& node, bool to_newest, Done done) {
   if (std::ranges::count(nodes(), node) == 0) return done(fail(errors::not_found, "there is no node " + node));
   ask(node, {.kind = to_newest ? Request::kFastForward : Request::kSkip},
-      [this, done = std::move(done)](const NodeState& state) {
+      [this, to_newest, done = std::move(done)](const NodeState& state) {
         if (state.state != NodeState::kAccepted) return done(std::unexpected(error_of(state)));
-        await_nodes(applier_.log().writes, loop_.now() + kApplyTimeout, done);
+        await_nodes(applier_.log().writes, loop_.now() + kApplyTimeout,
+                    to_newest ? unless_failed(state.node, done) : done);
       });
 }
 

@@ -21,12 +21,13 @@ struct NodeState {
   static constexpr const char *kAccepted = "accepted", *kRefused = "refused";
   // Otherwise:
   static constexpr const char *kCurrent = "current", *kBehind = "behind", *kFailed = "failed", *kSkipped = "skipped";
-  static constexpr const char* kUnreachable = "unreachable";
+  static constexpr const char *kUnreachable = "unreachable", *kReplaced = "replaced";
 
   std::string node, state;
   uint64_t revision = 0;    // in use
   std::string code, error;  // of a refusal or failure
-  PH_FIELDS(state, revision, code, error)
+  std::vector<StrandedQueue> stranded{}, stranded_by_revert{};
+  PH_FIELDS(state, revision, code, error, peer::kMayEnd, stranded, stranded_by_revert)
 };
 using NodeStates = std::vector<NodeState>;
 
@@ -52,7 +53,8 @@ class Coordinator {
   /// Keeps or takes back the pending revision, if it has this number or no number is given.
   void decide(std::optional<uint64_t> number, bool keep, Done done);
   void states(OnStates done);
-  /// Calls Applier::skip() or Applier::fast_forward() on a node.
+  /// Calls Applier::skip() or Applier::fast_forward() on a node. Errors: also config.not_applied, if the newest
+  /// revision fails there, too.
   void skip(const std::string& node, bool to_newest, Done done);
 
  private:

@@ -31,9 +31,10 @@ void Recorder::add_route(http::Router& router) {
               .response = History::document_fields()});
 }
 
-void Recorder::sample(const admin::Status& status, const std::set<std::string>& peers) {
+void Recorder::sample(const admin::Status& status, const std::set<std::string>& peers, uint64_t stranded_bytes) {
   const fleet::Now now{loop_.now(), loop_.wall_now()};
   latest_ = meter_.sample(status, peers, now.instant);
+  latest_.waiting_bytes += stranded_bytes;
   fleet::Group others;
   for (const auto& [name, row] : gateways_.rows())
     if (!row.forgotten && name != status.node && !peers.contains(name)) others.add(row, now);

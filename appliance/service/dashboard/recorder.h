@@ -26,8 +26,9 @@ class Recorder {
   Recorder(port::Loop& loop, port::KeyedStore& store, commit::Committer& committer, const fleet::Registry& gateways);
 
   void add_route(http::Router& router);
-  /// Takes the arguments of LoadMeter::sample(). The status also needs `node`.
-  void sample(const admin::Status& status, const std::set<std::string>& peers);
+  /// Takes the arguments of LoadMeter::sample(). The status also needs `node`. `stranded_bytes`: of events that wait
+  /// for a removed route or target.
+  void sample(const admin::Status& status, const std::set<std::string>& peers, uint64_t stranded_bytes);
   void note_reload() { meter_.note_reload(); }
   /// Stores the history if that is due. `last`: the node stops.
   void save(bool last);

@@ -114,6 +114,7 @@ export type ConfigHistory = {
 export type ConfigNodes = {
   revision: number;
   state: string;
+  kept: string[];
   pending: Pending | null;
   nodes: NodeRevision[];
 };
@@ -121,6 +122,7 @@ export type ConfigNodes = {
 export type Configuration = {
   text: string;
   revision: number;
+  replaced: number | null;
   node: string;
   shared: boolean;
   writable: boolean;
@@ -507,9 +509,21 @@ export type NodeHistory = {
 
 export type NodeRevision = {
   node: string;
-  state: "current" | "behind" | "failed" | "skipped" | "unreachable";
+  state: "current" | "behind" | "failed" | "skipped" | "replaced" | "unreachable";
   revision: number;
   error: string;
+  stranded: Array<{
+    route: string;
+    target: string;
+    events: number;
+    bytes: number;
+  }>;
+  stranded_by_revert: Array<{
+    route: string;
+    target: string;
+    events: number;
+    bytes: number;
+  }>;
 };
 
 export type NodeSummary = {
@@ -714,6 +728,8 @@ export type Revision = {
 export type RevisionText = {
   revision: number;
   text: string;
+  changed: string[];
+  kept: string[];
 };
 
 export type Rollout = {
