@@ -1,4 +1,4 @@
-"""Tasks of an operator in headless Chromium, each to its end: resolve, search, ban, return, and understand a refusal."""
+"""Tasks of an operator in headless Chromium, each to its end: the page finishes the task, and its answer is true."""
 import contextlib
 import datetime
 import time
@@ -6,14 +6,19 @@ import zoneinfo
 
 import pytest
 from harness import fleet
+from harness.access import hash_of, pub, refused
 from harness.chromium import Chromium, installed
 from harness.client import Session
+from harness.config_api import answer, edited, limit_of
 from harness.dashboard_client import PASSWORD, add_account
 from harness.path_audit import deliver, wipe
+from harness.reloads import reload
 from harness.senders import TO_FILES
+from harness.sessions import publish_all
 from harness.waiting import eventually, wait_until
 
-pytestmark = [pytest.mark.skipif(not installed(), reason="needs `tools/dev install browser`"), pytest.mark.usefixtures("private_network")]
+pytestmark = [pytest.mark.skipif(not installed(), reason="needs `tools/dev install browser`"),
+              pytest.mark.usefixtures("private_network")]
 
 USERS = "/authentication/password_based:built_in_database/users"
 RULES = "/authorization/sources/built_in_database/rules"
@@ -38,8 +43,8 @@ def admin(browser, node):
 
 
 def add(node, path, **body):
-    answer = node.request("POST", path, body)
-    assert answer.status in (200, 201), answer
+    done = node.request("POST", path, body)
+    assert done.status in (200, 201), done
 
 
 def offline(node, *names):
@@ -91,7 +96,8 @@ def test_each_list_of_access_is_searched(admin, node):
         add(node, "/banned", **{"as": "clientid", "who": name})
         add(node, "/api_key", name=name)
         add_account(node, name, "viewer")
-    for tab, card in {"users": "MQTT users", "rules": "ACL rules", "bans": "Bans", "keys": "API keys", "accounts": "Dashboard accounts"}.items():
+    cards = {"users": "MQTT users", "rules": "ACL rules", "bans": "Bans", "keys": "API keys", "accounts": "Dashboard accounts"}
+    for tab, card in cards.items():
         admin("filters", f"access?tab={tab}", "Search", "ert", "berta")
         admin("seesRows", card, ["berta"])
 
@@ -185,3 +191,50 @@ def test_all_panels_call_the_same_gateways_behind(admin, node):
         for lag, peer in peers.items():
             fleet.pass_on(peer, fleet.report(f"shop-{lag}", peer.node, lag=lag))
         admin("seesCards", view, patterns)
+
+
+def test_the_test_client_says_sent_only_if_the_broker_has_taken_the_message(admin, node):
+    add(node, USERS, user_id="tester", password=PASSWORD)
+    add(node, RULES, permission="deny", action="publish", topics=["plant/secret"])
+    admin("connectsTestClient", "probe", "tester", PASSWORD, "plant/#")
+    answers = [admin("publishes", topic) for topic in ("plant/1", "plant/secret", "$SYS/x", "plant/#", "plant/2")]
+    assert [text.split(" (")[0] for text in answers] == ["Message sent", "Not authorized", "Not authorized", "Invalid topic", "Message sent"]
+    admin("seesRows", "Received messages", ["plant/2", "plant/1"])
+
+
+def test_a_changed_secret_and_its_rollback_are_shown_as_they_happen(browser, net, tmp_path):
+    old, new = (hash_of(tmp_path, "alice", password) for password in ("old", "new"))
+    node = net.node("gw", listener=True, broker={"user": [{"username": "alice", "password_hash": old}]},
+                    api={"bind": f"127.0.0.1:{net.ports.take()}"}).start()
+
+    def passwords():
+        return [password for password in ("old", "new") if not refused(pub(node, user=f"alice:{password}"))]
+    add_account(node)
+    browser.sign_in(node)
+    review = browser.run("appliesEdit", "(secret)", new)
+    assert "broker.user" in review and "in a secret" in review and passwords() == ["new"]
+    browser.run("confirmsRollback", 0, {}, "Not rolled back")
+    browser.run("closesResult", "Nothing has changed.*Not rolled back")
+    assert passwords() == ["new"]
+    browser.run("confirmsRollback", 0, {"Also restore": True}, "in a secret")
+    assert passwords() == ["old"]
+
+
+def test_a_revision_that_the_file_has_replaced_is_not_in_use(admin, node):
+    answer(node, "/apply", {"text": edited(node, 11)})
+    reload(node, {**node.tables, "broker": {"inflight_max": 12}})
+    admin("showsView", "configuration?tab=history", "has replaced revision 1", ["light"])
+    admin("seesRows", "History", ["Revision 1 Replaced by the file", "Revision 0 In use"])
+    admin("confirmsRollback", 1, {}, "inflight_max = 11")
+    admin("missesText", "configuration?tab=history", "replaced|Replaced")
+    assert limit_of(node) == 11
+
+
+def test_a_revert_warns_of_the_events_that_it_strands(admin, node, net):
+    trial = edited(node, upstream=[{"name": "up", "addresses": [net.receiver("off").link]}],
+                   route=[{"name": "orders", "topics": ["orders"], "to": ["up"]}, *TO_FILES])
+    answer(node, "/apply", {"text": trial, "confirm_seconds": 3600})
+    publish_all(node, 70, topic="orders")
+    admin("revertsDespite", "on dc: 70 events")
+    admin("closesResult", "Stranded for orders.*70 events")
+    admin("seesCards", "overview", {"Events and backlog": "Waiting here[1-9]"})

@@ -12,6 +12,7 @@ TYPES = {
     "ApiKey": "GET /api_key data",
     "Ban": "GET /banned data",
     "Category": "GET /receiver/categories data",
+    "ChangeOutcome": "POST /configs/apply",
     "Chunk": "GET /receiver/categories/{category}/chunks data",
     "Client": "GET /clients data",
     "ClusterInvitation": "GET /status cluster membership invitations",

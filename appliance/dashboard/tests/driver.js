@@ -10,6 +10,7 @@ import * as conditions from "./conditions.js";
 import * as configuration from "./configuration.js";
 import * as events from "./events.js";
 import * as fleet from "./fleet.js";
+import * as outcomes from "./outcomes.js";
 import * as session from "./session.js";
 import * as tables from "./tables.js";
 import * as tasks from "./tasks.js";
@@ -25,6 +26,7 @@ const steps = {
   ...configuration,
   ...events,
   ...fleet,
+  ...outcomes,
   ...session,
   ...tables,
   ...tasks,

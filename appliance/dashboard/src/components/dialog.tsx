@@ -21,6 +21,7 @@ const toastStore = new Store<{ text: string } | null>(null);
 
 export const closeDialog = () => dialogStore.set(null);
 export const showToast = (text: string) => toastStore.set({ text });
+export const hideToast = () => toastStore.set(null);
 
 /** Opens a dialog that has no action. */
 export function showDialog(title: string, content: ComponentChildren) {
@@ -105,7 +106,7 @@ export function Overlays() {
   useEffect(() => closeDialog, []); // A dialog may show a secret, which must not outlive the session.
   useEffect(() => {
     if (!toast) return;
-    const timer = setTimeout(() => toastStore.set(null), TOAST_MS);
+    const timer = setTimeout(hideToast, TOAST_MS);
     return () => clearTimeout(timer);
   }, [toast]);
   return (

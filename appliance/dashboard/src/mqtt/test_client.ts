@@ -1,5 +1,6 @@
 // The state of the test client. It outlives its page, so that the user can look at the client's session on other pages,
 // but not the login.
+import { messageOf } from "../api/request";
 import { isAdministrator, sessionStore } from "../state/session";
 import { Store } from "../state/store";
 import { MqttConnection } from "./connection";
@@ -22,10 +23,13 @@ export const testClient = new Store<TestClient>({ filters: new Map(), cause: "" 
 export const inbox = new Store<Received[]>([]);
 
 let attempt: MqttConnection | undefined;
+let login: Credentials | undefined;
+let publishing = false;
 
 sessionStore.watch(() => {
   if (isAdministrator()) return;
   attempt?.close();
+  login = undefined;
   inbox.set([]);
 });
 
@@ -36,21 +40,37 @@ function onMessage(message: Message) {
 
 function onClose(cause: string) {
   attempt = undefined;
-  testClient.set({ filters: new Map(), cause });
+  if (!publishing || !cause) testClient.set({ filters: new Map(), cause });
 }
 
-export async function connect(credentials: Credentials) {
+/** Connects, and subscribes to the filters. */
+export async function connect(credentials: Credentials, filters = new Map<string, number>()) {
   attempt?.close();
   const made = (attempt = new MqttConnection(credentials, { onMessage, onClose }));
-  testClient.set({ filters: new Map(), cause: "" });
   try {
     await made.accepted;
+    for (const [filter, qos] of filters) await made.subscribe(filter, qos);
   } catch (failure) {
-    if (attempt === made) made.close();
-    testClient.set({ ...testClient.get(), cause: "" }); // The form shows it.
+    made.close();
     throw failure;
   }
-  testClient.set({ ...testClient.get(), connection: made });
+  login = credentials;
+  testClient.set({ connection: made, filters, cause: "" });
+}
+
+/** The broker refuses some messages by closing the connection. The client then connects again, so the form stays. */
+export async function publish(connection: MqttConnection, message: Message) {
+  publishing = true;
+  try {
+    return await connection.publish(message);
+  } finally {
+    publishing = false;
+    if (!attempt && login && testClient.get().connection) await reconnect(login);
+  }
+}
+
+async function reconnect(credentials: Credentials) {
+  await connect(credentials, testClient.get().filters).catch((failure) => onClose(messageOf(failure)));
 }
 
 export async function subscribe(connection: MqttConnection, filter: string, qos: number) {

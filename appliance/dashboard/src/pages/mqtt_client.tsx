@@ -1,12 +1,12 @@
 import { useEffect, useState } from "preact/hooks";
-import { showToast } from "../components/dialog";
+import { hideToast, showToast } from "../components/dialog";
 import { Checkbox, Field, Form, Select, type Choices, type FormValues } from "../components/form";
 import { Card, Empty, Notice, Page } from "../components/layout";
 import { nameColumn, numberColumn, Table } from "../components/table";
 import { Badge, Name } from "../components/values";
 import { formatClock, formatNumber, formatPayload } from "../format";
 import type { MqttConnection } from "../mqtt/connection";
-import { connect, inbox, MESSAGES_MAX, subscribe, testClient, unsubscribe, type Received } from "../mqtt/test_client";
+import { connect, inbox, MESSAGES_MAX, publish, subscribe, testClient, unsubscribe, type Received } from "../mqtt/test_client";
 import { isAdministrator } from "../state/session";
 import { useStore } from "../state/store";
 import { t } from "../texts";
@@ -95,9 +95,11 @@ function Connect() {
 
 function Publish({ connection }: { connection: MqttConnection }) {
   async function submit(value: FormValues) {
+    hideToast(); // It is about the previous message.
     const payload = new TextEncoder().encode(value("payload"));
-    await connection.publish({ topic: value("topic"), payload, qos: Number(value("qos")), retain: !!value("retain") });
-    showToast(t.messageSent);
+    const message = { topic: value("topic"), payload, qos: Number(value("qos")), retain: !!value("retain") };
+    const { unheard } = await publish(connection, message);
+    showToast(unheard ? t.sentToNobody : t.messageSent);
   }
   return (
     <Card title={t.publish}>

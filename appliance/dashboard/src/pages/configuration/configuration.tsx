@@ -1,14 +1,15 @@
-import type { Configuration, Pending } from "../../api/documents";
-import { change } from "../../api/request";
+import type { ChangeOutcome, ConfigNodes, Configuration, Pending } from "../../api/documents";
+import { change, request } from "../../api/request";
 import { useResource } from "../../api/resource";
 import { useLive } from "../../api/stream";
-import { showToast } from "../../components/dialog";
+import { confirmAction } from "../../components/dialog";
 import { Form } from "../../components/form";
 import { Card, Loaded, Notice, Page, Tabs } from "../../components/layout";
 import { formatDuration } from "../../format";
 import { isAdministrator } from "../../state/session";
 import { t } from "../../texts";
 import { Editor } from "./editor";
+import { reportOutcome, strandedTexts, Warnings } from "./outcome";
 import { Revisions, Rollout } from "./revisions";
 
 export function ConfigurationPage() {
@@ -33,6 +34,7 @@ function Editable() {
       {(current) => (
         <>
           {current.pending && <Countdown {...current.pending} />}
+          {!!current.replaced && <Notice tone="warn">{t.fileReplaced(`${current.replaced}`)}</Notice>}
           <Tabs
             tabs={[
               { id: "edit", title: t.edit, view: <Editor current={current} /> },
@@ -48,8 +50,18 @@ function Editable() {
 
 function Countdown({ revision, confirm_until }: Pending) {
   const left = (Date.parse(confirm_until) - Date.parse(useLive().overview?.at ?? confirm_until)) / 1000;
-  const decide = (verb: string, done: string) =>
-    change("POST", `/configs/${verb}`, { revision }).then(() => showToast(done));
+  const nodes = useResource<ConfigNodes>("/configs/nodes").data?.nodes ?? [];
+  const decide = (verb: string) => change<ChangeOutcome>("POST", `/configs/${verb}`, { revision });
+  const keep = async () => reportOutcome(await decide("confirm"), t.saved);
+
+  async function revert() {
+    const present = await request<ConfigNodes>("GET", "/configs/nodes");
+    const texts = strandedTexts(present.nodes, "stranded_by_revert");
+    const done = (outcome: ChangeOutcome) => reportOutcome(outcome, t.reverted);
+    if (texts.length === 0) return done(await decide("revert"));
+    confirmAction({ label: t.revertNow, kind: "danger", children: <Warnings texts={texts} />, run: () => decide("revert"), done });
+  }
+
   return (
     <Notice tone="warn">
       <div class="heading">
@@ -60,10 +72,11 @@ function Countdown({ revision, confirm_until }: Pending) {
           </span>
         </p>
         <div class="controls">
-          <Form label={t.revertNow} kind="plain" submit={() => decide("revert", t.reverted)} />
-          <Form label={t.keep} submit={() => decide("confirm", t.saved)} />
+          <Form label={t.revertNow} kind="plain" submit={revert} />
+          <Form label={t.keep} submit={keep} />
         </div>
       </div>
+{strandedTexts(nodes, "stranded_by_revert").map((text) => <p>{text}</p>)}
     </Notice>
   );
 }

@@ -1,6 +1,4 @@
-import { Empty } from "../../components/layout";
 import { printable } from "../../format";
-import { t } from "../../texts";
 
 const CONTEXT_LINES = 3;
 const EDITS_MAX = 1000;
@@ -46,7 +44,6 @@ function linesOf(last: Way): Line[] {
 }
 
 export function Difference({ before, after }: { before: string; after: string }) {
-  if (before === after) return <Empty text={t.noDifference} />;
   const lines = compare(before.split("\n"), after.split("\n"));
   const nearEdit = (index: number) =>
     lines.slice(Math.max(0, index - CONTEXT_LINES), index + CONTEXT_LINES + 1).some(({ sign }) => sign !== " ");

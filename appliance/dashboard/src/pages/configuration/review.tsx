@@ -1,11 +1,11 @@
-import type { Review } from "../../api/documents";
+import type { ChangeOutcome, Review } from "../../api/documents";
 import { change, request } from "../../api/request";
 import { confirmAction, showDialog } from "../../components/dialog";
 import { durationChoices, Select, type FormValues } from "../../components/form";
 import { Notice } from "../../components/layout";
 import { Prose } from "../../components/prose";
 import { t } from "../../texts";
-import { Difference } from "./difference";
+import { ChangePreview, reportOutcome } from "./outcome";
 import type { Draft, Findings } from "./types";
 
 export function Diagnostics({ diagnostics }: Findings) {
@@ -52,12 +52,15 @@ export async function reviewDraft({ text, base }: Draft, applied: () => void) {
     label: t.apply,
     children: (
       <>
-        <Difference before={base.text} after={review.text} />
+        <ChangePreview before={base.text} after={review.text} changed={review.changed} />
         {objections}
         <TrialField />
       </>
     ),
-    run: (value) => change("POST", "/configs/apply", { text, base: base.revision, ...trialOf(value) }).then(applied),
-    done: t.applied,
+    run: (value) => change<ChangeOutcome>("POST", "/configs/apply", { text, base: base.revision, ...trialOf(value) }),
+    done(outcome) {
+ applied();
+ reportOutcome(outcome, t.applied);
+},
   });
 }

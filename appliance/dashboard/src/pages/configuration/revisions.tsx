@@ -1,4 +1,6 @@
+import { useState } from "preact/hooks";
 import type {
+  ChangeOutcome,
   ConfigHistory,
   ConfigNodes,
   Configuration,
@@ -8,14 +10,16 @@ import type {
 } from "../../api/documents";
 import { change, escaped } from "../../api/request";
 import { useResource } from "../../api/resource";
-import { Action } from "../../components/dialog";
-import { Card, Loaded } from "../../components/layout";
+import { Action, showToast } from "../../components/dialog";
+import { Checkbox, type FormValues } from "../../components/form";
+import { Card, Loaded, Notice } from "../../components/layout";
 import { PagedTable } from "../../components/list";
 import { causeColumn, dateColumn, nameColumn, numberColumn, proseColumn, Table } from "../../components/table";
 import { Badge } from "../../components/values";
 import { NONE } from "../../format";
+import { queryText } from "../../state/address";
 import { t } from "../../texts";
-import { Difference } from "./difference";
+import { ChangePreview, listOf, reportOutcome, strandedTexts } from "./outcome";
 import { TrialField, trialOf } from "./review";
 
 const STATES = {
@@ -26,6 +30,7 @@ const STATES = {
   failed: <Badge tone="bad">{t.failed}</Badge>,
   behind: <Badge tone="warn">{t.behind}</Badge>,
   skipped: <Badge tone="warn">{t.skipped}</Badge>,
+  replaced: <Badge tone="warn">{t.replacedByFile}</Badge>,
   unreachable: <Badge tone="bad">{t.unreachable}</Badge>,
 };
 
@@ -36,6 +41,10 @@ const FILE_ALONE: Row = { revision: 0, state: "applied", changed: ["posthouse.to
 
 export function Revisions({ current }: { current: Configuration }) {
   const inUse = (row: Row) => row.revision === current.revision;
+  function stateOf(row: Row) {
+    if (row.revision === current.replaced) return "replaced";
+    return inUse(row) && row.state === "applied" ? "current" : row.state;
+  }
   return (
     <Card title={t.history}>
       <Loaded from={useResource<ConfigHistory>("/configs/history")}>
@@ -46,12 +55,12 @@ export function Revisions({ current }: { current: Configuration }) {
             empty={NONE}
             columns={[
               nameColumn(t.revision, (row) => `${t.revision} ${row.revision}`),
-              { title: t.state, cell: (row) => STATES[inUse(row) && row.state === "applied" ? "current" : row.state] },
+              { title: t.state, cell: (row) => STATES[stateOf(row)] },
               dateColumn(t.time, (row) => row.applied_at ?? null),
               nameColumn(t.author, (row) => row.author),
               proseColumn(t.changedSettings, (row) => row.changed.join(", ")),
             ]}
-            actions={(row) => !inUse(row) && <Rollback revision={row.revision} current={current} />}
+            actions={(row) => (!inUse(row) || !!current.replaced) && <Rollback revision={row.revision} current={current} />}
           />
         )}
       </Loaded>
@@ -65,13 +74,15 @@ interface RollbackProps {
 }
 
 function Rollback({ revision, current }: RollbackProps) {
+  const run = (value: FormValues) =>
+    change<ChangeOutcome>("POST", "/configs/rollback", {
+      revision,
+      base: current.revision,
+      restore_credentials: !!value("restore"),
+      ...trialOf(value),
+    });
   return (
-    <Action
-      label={t.rollBack}
-      subject={`${t.revision} ${revision}`}
-      run={(value) => change("POST", "/configs/rollback", { revision, base: current.revision, ...trialOf(value) })}
-      done={t.applied}
-    >
+    <Action label={t.rollBack} subject={`${t.revision} ${revision}`} run={run} done={(outcome) => reportOutcome(outcome, t.applied)}>
       <Preview revision={revision} current={current} />
       <TrialField />
     </Action>
@@ -79,15 +90,25 @@ function Rollback({ revision, current }: RollbackProps) {
 }
 
 function Preview({ revision, current }: RollbackProps) {
+  const [restore, setRestore] = useState(false);
+  const query = queryText({ restore_credentials: restore ? "true" : undefined });
+  const plan = useResource<RevisionText>(`/configs/history/${revision}${query}`, Infinity);
+  const kept = plan.data?.kept ?? [];
   return (
-    <Loaded from={useResource<RevisionText>(`/configs/history/${revision}`, Infinity)}>
-      {({ text }) => <Difference before={current.text} after={text} />}
-    </Loaded>
+    <>
+      <Loaded from={plan}>{({ text, changed }) => <ChangePreview before={current.text} after={text} changed={changed} />}</Loaded>
+      {kept.length > 0 && <Notice tone="warn">{t.credentialsKept(listOf(kept))}</Notice>}
+      {(kept.length > 0 || restore) && (
+        <Checkbox name="restore" label={t.restoreCredentials} checked={restore} onChange={(event) => setRestore(event.currentTarget.checked)} />
+      )}
+    </>
   );
 }
 
 export function Rollout() {
-  const resolve = (node: string, verb: string) => () => change("POST", escaped`/configs/nodes/${node}/${verb}`);
+  const resolve = (node: string, verb: string) => () => change<ChangeOutcome>("POST", escaped`/configs/nodes/${node}/${verb}`);
+  const report = (name: string, success: string) => ({ nodes }: ChangeOutcome) =>
+    showToast(nodes.some(({ node, state }) => node === name && state === "failed") ? t.failsAgain : success);
   return (
     <Card title={t.nodes} hint={t.rolloutHint}>
       <Loaded from={useResource<ConfigNodes>("/configs/nodes")}>
@@ -100,7 +121,7 @@ export function Rollout() {
               nameColumn(t.node, (row) => row.node),
               { title: t.state, cell: (row) => STATES[row.state] },
               numberColumn(t.revision, (row) => (row.state === "unreachable" ? null : row.revision)),
-              causeColumn(t.error, (row) => row.error),
+              causeColumn(t.error, (row) => [row.error, ...strandedTexts([row], "stranded")].join(" ").trim()),
             ]}
             actions={({ node, state }) =>
               state === "failed" && (
@@ -110,14 +131,14 @@ export function Rollout() {
                     subject={node}
                     effect={t.skipEffect}
                     run={resolve(node, "skip")}
-                    done={t.skipped}
+                    done={report(node, t.skipped)}
                   />
                   <Action
                     label={t.fastForward}
                     subject={node}
                     effect={t.fastForwardEffect}
                     run={resolve(node, "fast_forward")}
-                    done={t.applied}
+ done={report(node, t.applied)}
                   />
                 </>
               )
