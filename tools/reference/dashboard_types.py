@@ -51,6 +51,7 @@ TYPES = {
     "OriginVerdict": "GET /audit/path origins",
     "Overview": "GET /dashboard/overview",
     "PageMeta": "GET /clients meta",
+    "PathAuditOrigin": "GET /audit/path origins",
     "PathAuditReport": "GET /audit/path",
     "PathAuditRow": "GET /audit/path data",
     "Peer": "GET /status cluster peers",

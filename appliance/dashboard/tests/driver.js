@@ -15,6 +15,7 @@ import * as session from "./session.js";
 import * as tables from "./tables.js";
 import * as tasks from "./tasks.js";
 import * as timing from "./timing.js";
+import * as verdicts from "./verdicts.js";
 import { User } from "./user.js";
 
 const steps = {
@@ -31,6 +32,7 @@ const steps = {
   ...tables,
   ...tasks,
   ...timing,
+  ...verdicts,
 };
 const [executablePath, pictures] = process.argv.slice(2);
 

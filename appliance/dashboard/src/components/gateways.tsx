@@ -8,14 +8,17 @@ import { linkTo } from "../state/address";
 import { t } from "../texts";
 import { nameColumn, numberColumn, type Column } from "./table";
 import { Badge, Fact, Name, type Tone } from "./values";
+import { VerdictBadge } from "./verdict";
 
 // The threshold by which the node counts this trouble (core/fleet/summary.h).
 const CERTIFICATE_NOTICE_MS = 30 * 86_400_000;
 
 /** The values of the filter `trouble`, the worst one first. */
 export const TROUBLES: { id: string; count: keyof FleetCounts; tone: Tone; title: string }[] = [
+  { id: "missing", count: "missing", tone: "bad", title: t.lossOfEvents },
   { id: "silent", count: "silent", tone: "bad", title: t.silent },
   { id: "away", count: "away", tone: "warn", title: t.away },
+  { id: "unknown", count: "unknown", tone: "warn", title: t.unproven },
   { id: "alarm", count: "alarmed", tone: "warn", title: t.withAlarm },
   { id: "differs", count: "differing", tone: "warn", title: t.differs },
   { id: "behind", count: "behind", tone: "warn", title: t.behind },
@@ -29,12 +32,14 @@ export const isPresent = ({ state, enrolment }: Gateway) => state === "online" &
 
 /** Returns the worst fact about a gateway. Only a gateway that needs nothing is green. */
 export function conditionOf(gateway: Gateway): { tone: Tone; title: string } {
-  const { state, alarms, certificate_expires_at: end } = gateway;
+  const { state, verdict, alarms, certificate_expires_at: end } = gateway;
+  if (verdict?.state === "missing") return { tone: "bad", title: t.lossOfEvents };
   if (gateway.enrolment === "revoked") return { tone: "neutral", title: t.revoked };
   if (state === "silent") return { tone: "bad", title: t.silent };
   if (state === "away") return { tone: "warn", title: t.away };
   if (gateway.plan?.failed) return { tone: "bad", title: t.planFailed };
   if (alarms.some(({ severity }) => severity !== "warning")) return { tone: "bad", title: t.alarm };
+  if (verdict?.state === "unknown" || verdict?.state === "stale") return { tone: "warn", title: t.unproven };
   if (gateway.alarms_count || gateway.name_shared || gateway.relays_refused) return { tone: "warn", title: t.warning };
   if (gateway.differences.some(({ lasting }) => lasting)) return { tone: "warn", title: t.differs };
   if (isBehind(gateway.lag_seconds)) return { tone: "warn", title: t.behind };
@@ -100,6 +105,10 @@ export const GATEWAY_COLUMNS: Column<Gateway>[] = [
     ),
   },
   { title: t.state, cell: (row) => <GatewayState {...row} /> },
+  {
+    title: t.events,
+    cell: ({ verdict }) => verdict ? <><VerdictBadge {...verdict} />{verdict.on_the_way > 0 && <small class="unbroken">{t.countOnTheWay(formatNumber(verdict.on_the_way))}</small>}</> : NONE,
+  },
   { title: t.lastContact, cell: (row) => t.ago(formatDuration(row.last_contact_seconds)) },
   nameColumn(t.site, (row) => row.site),
   nameColumn(t.relay, (row) => row.via),

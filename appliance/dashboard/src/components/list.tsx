@@ -81,7 +81,7 @@ function Pager({ index, hasNext, turn }: { index: number; hasNext: boolean; turn
   );
 }
 
-function Unreachable({ nodes = [] }: { nodes?: string[] }) {
+export function Unreachable({ nodes = [] }: { nodes?: string[] }) {
   if (nodes.length === 0) return null;
   return <Notice tone="warn">{t.incomplete(nodes.join(", "))}</Notice>;
 }

@@ -2,40 +2,38 @@ import type { PathAuditReport, PathAuditRow } from "../api/documents";
 import { useResource } from "../api/resource";
 import { Search } from "../components/filters";
 import { Card, Loaded, Notice } from "../components/layout";
-import { PagedTable } from "../components/list";
+import { PagedTable, Unreachable } from "../components/list";
 import type { AtNode } from "../components/nodes";
-import { causeColumn, dateColumn, nameColumn, numberColumn } from "../components/table";
-import { Badge } from "../components/values";
+import { causeColumn, nameColumn, numberColumn } from "../components/table";
+import { MISSING_COLUMN, ON_THE_WAY_COLUMN, VERDICT_COLUMN } from "../components/verdict";
 import { formatNumber } from "../format";
 import { queryText, useAddress } from "../state/address";
 import { t } from "../texts";
 
 const ROWS_MAX = 500;
-const REFRESH_MS = 10_000;
+export const AUDIT_REFRESH_MS = 10_000;
 
-const STATES = {
-  missing: { tone: "bad", label: "eventsMissing" },
-  unknown: { tone: "warn", label: "unknown" },
-  stale: { tone: "warn", label: "noReport" },
-  on_the_way: { tone: "neutral", label: "eventsOnTheWay" },
-  complete: { tone: "good", label: "eventsComplete" },
-} as const;
-
-function details({ reason, drops }: PathAuditRow): string {
+/** Another member of the cluster may run the previous release, whose rows have no places. */
+function details({ reason, waiting = [], drops }: PathAuditRow): string {
+  const places = waiting.flatMap(({ node, events, dead_letters }) => [
+    events > 0 && t.waitingAt(formatNumber(events), node),
+    dead_letters > 0 && t.lettersAt(formatNumber(dead_letters), node),
+  ]);
   const dropped = drops.map(({ node, policy, events }) => `${node}: ${policy} (${formatNumber(events)})`);
-  return [reason, ...dropped].filter(Boolean).join("; ");
+  return [reason, ...places, ...dropped].filter(Boolean).join("; ");
 }
 
 /** The rows of `posthouse audit --path`. `of`: only those of this origin. */
 export function PathAudit({ node, of }: AtNode & { of?: string }) {
   const { origin } = useAddress().query;
   const query = queryText({ node, origin: of ?? (origin && `*${origin}*`), limit: `${ROWS_MAX}` });
-  const audit = useResource<PathAuditReport>(`/audit/path${query}`, REFRESH_MS);
+  const audit = useResource<PathAuditReport>(`/audit/path${query}`, AUDIT_REFRESH_MS);
   return (
     <Card title={t.pathAudit} hint={t.pathAuditHint} actions={!of && <Search name="origin" label={t.eventOrigin} />}>
       <Loaded from={audit}>
-        {({ count, data }) => (
+        {({ count, data, unreachable }) => (
           <>
+<Unreachable nodes={unreachable} />
             {count > ROWS_MAX && <Notice tone="neutral">{t.firstRows(formatNumber(ROWS_MAX))}</Notice>}
             <PagedTable<PathAuditRow>
               rows={data}
@@ -44,16 +42,12 @@ export function PathAudit({ node, of }: AtNode & { of?: string }) {
               columns={[
                 ...(of ? [] : [nameColumn<PathAuditRow>(t.eventOrigin, (row) => row.origin)]),
                 nameColumn(t.category, (row) => row.category),
-                {
-                  title: t.state,
-                  cell: ({ state }) => <Badge tone={STATES[state].tone}>{t[STATES[state].label]}</Badge>,
-                },
+VERDICT_COLUMN,
                 numberColumn(t.eventsTaken, (row) => row.taken),
                 numberColumn(t.eventsArrived, (row) => row.arrived),
-                numberColumn(t.eventsOnTheWay, (row) => row.on_the_way),
+                ON_THE_WAY_COLUMN,
                 numberColumn(t.dropped, (row) => row.dropped),
-                numberColumn(t.eventsMissing, (row) => (row.state === "unknown" ? null : row.missing)),
-                dateColumn(t.lastTally, (row) => row.tally_at),
+                MISSING_COLUMN,
                 causeColumn(t.reason, details),
               ]}
             />

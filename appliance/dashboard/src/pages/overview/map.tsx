@@ -8,6 +8,7 @@ import { conditionOf, GatewayLink, GatewayState } from "../../components/gateway
 import { Card } from "../../components/layout";
 import { NodeState } from "../../components/nodes";
 import { Badge, Name } from "../../components/values";
+import { DOUBTS } from "../../components/verdict";
 import { formatBytes, formatDuration, formatNumber, sumOf } from "../../format";
 import { t } from "../../texts";
 import { GroupChoice, GroupedSenders } from "./groups";
@@ -87,7 +88,7 @@ function Remote({ place, sender }: { place: Place; sender?: boolean }) {
 
 function Wire({ hop: { links, shared } }: { hop: Hop }) {
   const [worst] = links;
-  const { tone, title } = healthOf(worst);
+  const { tone, title } = (isHealthy(worst) && DOUBTS[worst.verdict ?? ""]) || healthOf(worst);
   const rate = (shared ? t.sharedEventRate : t.eventRate)(formatNumber(sumOf(links, (link) => link.events_rate ?? 0)));
   const waiting = t.bytesWaiting(formatBytes(sumOf(links, (link) => link.waiting_bytes)));
   const drain = worst.drain_seconds ? t.drainsIn(drainOf(worst)) : worst.waiting_bytes > 0 && t.notDraining;

@@ -9,6 +9,7 @@ import { Badge, Fact } from "../../components/values";
 import { formatClock, formatNumber } from "../../format";
 import { changeQuery, linkTo, useAddress } from "../../state/address";
 import { t } from "../../texts";
+import { Arrivals } from "./arrivals";
 import { isLarge, WorstGateways } from "./groups";
 import { BusiestClient, InterruptedLinks, WorstLink } from "./headlines";
 import { History } from "./history";
@@ -54,6 +55,7 @@ function Panels({ overview, fleet }: { overview: Overview; fleet?: FleetCounts }
   const hasClients = hasPublishers || nodes.some((node) => node.connections || node.sessions);
   return (
     <>
+      {nodes.some((node) => node.receiver) && <Arrivals />}
       {!large && <InterruptedLinks links={links} />}
       <div class="split">
         <WorstLink overview={overview} absent={absent} />
