@@ -181,7 +181,8 @@ def test_a_stopped_rollout_shows_its_changes_and_a_way_back_that_works(shops, ne
     failed = shops.wait_phases("pending", "reverted", seconds=180)["name"]
     with signed_in(manager) as browser:
         browser.run("seesCards", f"fleet?name={failed}", {"Gateway": "Plan failed", "Plan": "Groupshops.*Reverted.*archive",
-                                                          "Differences": "not done", "Path audit": "clicksComplete100100"})
+                                                          "Differences": "not done",
+                                                          "Path audit": "clicksCompleteup to .*100100"})
         for view, text in ((f"fleet?name={failed}", "Reverted"), ("overview", "has stopped"), ("fleet?tab=rollouts", "Way back")):
             browser.run("showsView", view, text, LOOKS)
         words = shlex.split(browser.run("findsWayBack", "shops", 'name = "archive"'))

@@ -198,7 +198,7 @@ def test_the_test_client_says_sent_only_if_the_broker_has_taken_the_message(admi
     add(node, RULES, permission="deny", action="publish", topics=["plant/secret"])
     admin("connectsTestClient", "probe", "tester", PASSWORD, "plant/#")
     answers = [admin("publishes", topic) for topic in ("plant/1", "plant/secret", "$SYS/x", "plant/#", "plant/2")]
-    assert [text.split(" (")[0] for text in answers] == ["Message sent", "Not authorized", "Not authorized", "Invalid topic", "Message sent"]
+    assert [text.split(" (")[0] for text in answers] == ["Message sent", *["Not authorized"] * 2, "Invalid topic", "Message sent"]
     admin("seesRows", "Received messages", ["plant/2", "plant/1"])
 
 

@@ -1,4 +1,4 @@
-"""Each verdict of the path audit in headless Chromium: for a flow, on the overview, on the map and in the fleet. Default settings."""
+"""Each verdict of the path audit in headless Chromium: for a flow, on the overview, on the map and in the fleet."""
 import contextlib
 
 import pytest

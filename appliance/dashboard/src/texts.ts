@@ -265,7 +265,10 @@ export const t = {
   unsubscribe: text("Unsubscribe", "解除"),
   onlyAdministrators: text("Only administrators can use this page.", "このページは管理者のみ使用できます。"),
   on: text("On", "オン"),
-  sentToNobody: text("Message sent, but nothing has subscribed to its topic", "送信しましたが、このトピックのサブスクライバーはいません"),
+  sentToNobody: text(
+    "Message sent, but nothing has subscribed to its topic",
+    "送信しましたが、このトピックのサブスクライバーはいません",
+  ),
   tooLarge: text("The message is too large", "メッセージが大きすぎます"),
   overQuota: text("A limit of the broker is reached", "ブローカーの上限に達しています"),
 
@@ -573,7 +576,8 @@ export const t = {
   upTo: (time: string) => text(`up to ${time}`, `${time} まで`),
   lostEarlier: (count: string) => text(`${count} lost earlier`, `過去に ${count} 件損失`),
   waitingAt: (count: string, node: string) => text(`waiting at ${node}: ${count}`, `${node} で待機中: ${count}`),
-  lettersAt: (count: string, node: string) => text(`in dead letters at ${node}: ${count}`, `${node} のデッドレター: ${count}`),
+  lettersAt: (count: string, node: string) =>
+    text(`in dead letters at ${node}: ${count}`, `${node} のデッドレター: ${count}`),
   countOnTheWay: (count: string) => text(`${count} waiting`, `${count} 件待機中`),
   arrivals: text("Did everything arrive?", "すべて届きましたか？"),
   lossOfEvents: text("Events missing", "イベント欠落"),
@@ -849,19 +853,45 @@ export const t = {
   searchSettings: text("Search all settings", "すべての設定を検索"),
   onMachine: text("Command line only", "コマンドラインのみ"),
   settingsChange: (names: string) => text(`These settings change: ${names}.`, `変更される設定: ${names}`),
-  onlySecrets: text("The change is in a secret, which this page does not show.", "変更はシークレット内にあるため、このページには表示されません。"),
+  onlySecrets: text(
+    "The change is in a secret, which this page does not show.",
+    "変更はシークレット内にあるため、このページには表示されません。",
+  ),
   outcome: text("Result", "結果"),
   nothingChanged: text("Nothing has changed", "変更はありませんでした"),
-  notOnAllNodes: (nodes: string) => text(`The change is not in use on ${nodes}. The tab Nodes has the cause.`, `${nodes} には変更が反映されていません。原因は「ノード」タブを確認してください。`),
+  notOnAllNodes: (nodes: string) =>
+    text(
+      `The change is not in use on ${nodes}. The tab Nodes has the cause.`,
+      `${nodes} には変更が反映されていません。原因は「ノード」タブを確認してください。`,
+    ),
   failsAgain: text("The node has stopped at a revision again", "ノードは再びリビジョンの適用に失敗しました"),
-  credentialsKept: (names: string) => text(`Not rolled back, so that removed credentials stay invalid: ${names}.`, `削除済みの認証情報を無効のままにするため、次はロールバックされません: ${names}`),
+  credentialsKept: (names: string) =>
+    text(
+      `Not rolled back, so that removed credentials stay invalid: ${names}.`,
+      `削除済みの認証情報を無効のままにするため、次はロールバックされません: ${names}`,
+    ),
   restoreCredentials: text("Also restore the removed credentials", "削除済みの認証情報も復元する"),
   replacedByFile: text("Replaced by the file", "ファイルで置換済み"),
-  fileStays: text("An edit of posthouse.toml has replaced this revision, so it is not in use.", "このリビジョンは posthouse.toml の編集で置き換えられたため、使用されていません。"),
-  fileReplaced: (revision: string) => text(`An edit of posthouse.toml has replaced revision ${revision}. Roll back to ${revision} to use it again, or to 0 to keep the file.`, `posthouse.toml の編集によりリビジョン ${revision} が置き換えられました。再び使うには ${revision} へ、ファイルを使い続けるには 0 へロールバックしてください。`),
+  fileStays: text(
+    "An edit of posthouse.toml has replaced this revision, so it is not in use.",
+    "このリビジョンは posthouse.toml の編集で置き換えられたため、使用されていません。",
+  ),
+  fileReplaced: (revision: string) =>
+    text(
+      `An edit of posthouse.toml has replaced revision ${revision}. Roll back to ${revision} to use it again, or to 0 to keep the file.`,
+      `posthouse.toml の編集によりリビジョン ${revision} が置き換えられました。再び使うには ${revision} へ、ファイルを使い続けるには 0 へロールバックしてください。`,
+    ),
   eventCount: (count: string) => text(`${count} events`, `${count} 件のイベント`),
-  strandedByRevert: (amount: string, queue: string, node: string) => text(`Waiting for ${queue} on ${node}: ${amount}. After a revert, they stay on disk, and are not delivered until you apply this revision again.`, `${node} の ${queue} で ${amount}が待機中です。元に戻すとディスクに残り、このリビジョンを再適用するまで配信されません。`),
-  stranded: (amount: string, queue: string, node: string) => text(`Stranded for ${queue} on ${node}: ${amount}. They are not delivered until this route and target are configured again.`, `${node} の ${queue} に ${amount}が取り残されています。このルートと宛先を再び設定するまで配信されません。`),
+  strandedByRevert: (amount: string, queue: string, node: string) =>
+    text(
+      `Waiting for ${queue} on ${node}: ${amount}. After a revert, they stay on disk, and are not delivered until you apply this revision again.`,
+      `${node} の ${queue} で ${amount}が待機中です。元に戻すとディスクに残り、このリビジョンを再適用するまで配信されません。`,
+    ),
+  stranded: (amount: string, queue: string, node: string) =>
+    text(
+      `Stranded for ${queue} on ${node}: ${amount}. They are not delivered until this route and target are configured again.`,
+      `${node} の ${queue} に ${amount}が取り残されています。このルートと宛先を再び設定するまで配信されません。`,
+    ),
 
   // Fleet
   fleet: text("Fleet", "フリート"),

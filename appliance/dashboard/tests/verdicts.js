@@ -8,7 +8,10 @@ export async function seesVerdict(user, origin, title, tone) {
     ["overview", "Did everything arrive?"],
   ]) {
     await user.visit(view);
-    await user.sees(new RegExp(`^${title}$`), user.row(new RegExp(`^${origin}`), user.card(card)).locator(`.badge.${tone}`));
+    await user.sees(
+      new RegExp(`^${title}$`),
+      user.row(new RegExp(`^${origin}`), user.card(card)).locator(`.badge.${tone}`),
+    );
   }
   await user.sees(title, user.card("Did everything arrive?").locator(`header .badge.${tone}`));
 }

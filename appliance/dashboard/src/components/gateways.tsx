@@ -107,7 +107,17 @@ export const GATEWAY_COLUMNS: Column<Gateway>[] = [
   { title: t.state, cell: (row) => <GatewayState {...row} /> },
   {
     title: t.events,
-    cell: ({ verdict }) => verdict ? <><VerdictBadge {...verdict} />{verdict.on_the_way > 0 && <small class="unbroken">{t.countOnTheWay(formatNumber(verdict.on_the_way))}</small>}</> : NONE,
+    cell: ({ verdict }) =>
+      verdict ? (
+        <>
+          <VerdictBadge {...verdict} />
+          {verdict.on_the_way > 0 && (
+            <small class="unbroken">{t.countOnTheWay(formatNumber(verdict.on_the_way))}</small>
+          )}
+        </>
+      ) : (
+        NONE
+      ),
   },
   { title: t.lastContact, cell: (row) => t.ago(formatDuration(row.last_contact_seconds)) },
   nameColumn(t.site, (row) => row.site),

@@ -1,5 +1,5 @@
 // Shows the node's answer to "did everything arrive?". No page derives that answer from numbers.
-import type { PathAuditOrigin } from "../api/documents";
+import type { OriginVerdict } from "../api/documents";
 import { formatNumber, NONE, withLocalTimes } from "../format";
 import { t } from "../texts";
 import type { Column } from "./table";
@@ -36,7 +36,7 @@ export function VerdictBadge(verdict: Verdict) {
   return <Badge tone={tone}>{title}</Badge>;
 }
 
-type Flows = Omit<PathAuditOrigin, "reason">;
+type Flows = Omit<OriginVerdict, "reason">;
 
 export const VERDICT_COLUMN: Column<Flows> = {
   title: t.state,

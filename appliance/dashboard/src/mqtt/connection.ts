@@ -43,10 +43,7 @@ interface Listener {
 export class MqttConnection {
   private readonly socket = new WebSocket(`${location.origin.replace("http", "ws")}/mqtt`, "mqtt");
   private readonly pending = new Map<number, (outcome: number | Error) => void>();
-  private readonly pings = setInterval(
-    () => this.ping(),
-    500 * KEEP_ALIVE_SECONDS,
-  );
+  private readonly pings = setInterval(() => this.ping(), 500 * KEEP_ALIVE_SECONDS);
   private lastId = 0;
   private pingsSent = 0;
   private pingsAnswered = 0;
@@ -78,7 +75,8 @@ export class MqttConnection {
    * closes the connection if it refuses a message, so the answer to a later ping proves that it was accepted.
    */
   async publish(message: Message): Promise<{ unheard: boolean }> {
-    if (message.qos > 0) return { unheard: (await this.exchange((id) => encodePublish(id, message))) === NO_SUBSCRIBERS };
+    if (message.qos > 0)
+      return { unheard: (await this.exchange((id) => encodePublish(id, message))) === NO_SUBSCRIBERS };
     this.socket.send(encodePublish(0, message));
     await this.response(this.ping());
     return { unheard: false };

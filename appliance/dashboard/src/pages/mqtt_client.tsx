@@ -6,7 +6,16 @@ import { nameColumn, numberColumn, Table } from "../components/table";
 import { Badge, Name } from "../components/values";
 import { formatClock, formatNumber, formatPayload } from "../format";
 import type { MqttConnection } from "../mqtt/connection";
-import { connect, inbox, MESSAGES_MAX, publish, subscribe, testClient, unsubscribe, type Received } from "../mqtt/test_client";
+import {
+  connect,
+  inbox,
+  MESSAGES_MAX,
+  publish,
+  subscribe,
+  testClient,
+  unsubscribe,
+  type Received,
+} from "../mqtt/test_client";
 import { isAdministrator } from "../state/session";
 import { useStore } from "../state/store";
 import { t } from "../texts";

@@ -33,7 +33,7 @@ export function PathAudit({ node, of }: AtNode & { of?: string }) {
       <Loaded from={audit}>
         {({ count, data, unreachable }) => (
           <>
-<Unreachable nodes={unreachable} />
+            <Unreachable nodes={unreachable} />
             {count > ROWS_MAX && <Notice tone="neutral">{t.firstRows(formatNumber(ROWS_MAX))}</Notice>}
             <PagedTable<PathAuditRow>
               rows={data}
@@ -42,7 +42,7 @@ export function PathAudit({ node, of }: AtNode & { of?: string }) {
               columns={[
                 ...(of ? [] : [nameColumn<PathAuditRow>(t.eventOrigin, (row) => row.origin)]),
                 nameColumn(t.category, (row) => row.category),
-VERDICT_COLUMN,
+                VERDICT_COLUMN,
                 numberColumn(t.eventsTaken, (row) => row.taken),
                 numberColumn(t.eventsArrived, (row) => row.arrived),
                 ON_THE_WAY_COLUMN,

@@ -1,4 +1,4 @@
-import type { ChangeOutcome, ConfigNodes, Configuration, Pending } from "../../api/documents";
+import type { ConfigNodes, Configuration, Pending } from "../../api/documents";
 import { change, request } from "../../api/request";
 import { useResource } from "../../api/resource";
 import { useLive } from "../../api/stream";
@@ -51,15 +51,21 @@ function Editable() {
 function Countdown({ revision, confirm_until }: Pending) {
   const left = (Date.parse(confirm_until) - Date.parse(useLive().overview?.at ?? confirm_until)) / 1000;
   const nodes = useResource<ConfigNodes>("/configs/nodes").data?.nodes ?? [];
-  const decide = (verb: string) => change<ChangeOutcome>("POST", `/configs/${verb}`, { revision });
+  const decide = (verb: string) => change<ConfigNodes>("POST", `/configs/${verb}`, { revision });
   const keep = async () => reportOutcome(await decide("confirm"), t.saved);
 
   async function revert() {
     const present = await request<ConfigNodes>("GET", "/configs/nodes");
     const texts = strandedTexts(present.nodes, "stranded_by_revert");
-    const done = (outcome: ChangeOutcome) => reportOutcome(outcome, t.reverted);
+    const done = (outcome: ConfigNodes) => reportOutcome(outcome, t.reverted);
     if (texts.length === 0) return done(await decide("revert"));
-    confirmAction({ label: t.revertNow, kind: "danger", children: <Warnings texts={texts} />, run: () => decide("revert"), done });
+    confirmAction({
+      label: t.revertNow,
+      kind: "danger",
+      children: <Warnings texts={texts} />,
+      run: () => decide("revert"),
+      done,
+    });
   }
 
   return (
@@ -76,7 +82,9 @@ function Countdown({ revision, confirm_until }: Pending) {
           <Form label={t.keep} submit={keep} />
         </div>
       </div>
-{strandedTexts(nodes, "stranded_by_revert").map((text) => <p>{text}</p>)}
+      {strandedTexts(nodes, "stranded_by_revert").map((text) => (
+        <p>{text}</p>
+      ))}
     </Notice>
   );
 }

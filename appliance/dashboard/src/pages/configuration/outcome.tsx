@@ -1,5 +1,5 @@
 // What a change will do and has done, as the node states it. Texts hide their secrets, so their difference cannot tell.
-import type { ChangeOutcome, NodeRevision } from "../../api/documents";
+import type { ConfigNodes, NodeRevision } from "../../api/documents";
 import { showDialog, showToast } from "../../components/dialog";
 import { Empty, Notice } from "../../components/layout";
 import { formatBytes, formatNumber, printable } from "../../format";
@@ -39,7 +39,7 @@ export const Warnings = ({ texts }: { texts: string[] }) => (
 );
 
 /** Says `success` only if it is the whole truth. */
-export function reportOutcome({ state, kept, nodes }: ChangeOutcome, success: string) {
+export function reportOutcome({ state, kept, nodes }: ConfigNodes, success: string) {
   const others = nodes.filter((row) => row.state !== "current").map(({ node }) => node);
   const texts = [
     ...(state === "replaced" ? [t.fileStays] : others.length > 0 ? [t.notOnAllNodes(listOf(others))] : []),

@@ -1,4 +1,4 @@
-import type { ChangeOutcome, Review } from "../../api/documents";
+import type { ConfigNodes, Review } from "../../api/documents";
 import { change, request } from "../../api/request";
 import { confirmAction, showDialog } from "../../components/dialog";
 import { durationChoices, Select, type FormValues } from "../../components/form";
@@ -57,10 +57,10 @@ export async function reviewDraft({ text, base }: Draft, applied: () => void) {
         <TrialField />
       </>
     ),
-    run: (value) => change<ChangeOutcome>("POST", "/configs/apply", { text, base: base.revision, ...trialOf(value) }),
+    run: (value) => change<ConfigNodes>("POST", "/configs/apply", { text, base: base.revision, ...trialOf(value) }),
     done(outcome) {
- applied();
- reportOutcome(outcome, t.applied);
-},
+      applied();
+      reportOutcome(outcome, t.applied);
+    },
   });
 }

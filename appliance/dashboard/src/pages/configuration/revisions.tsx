@@ -1,6 +1,5 @@
 import { useState } from "preact/hooks";
 import type {
-  ChangeOutcome,
   ConfigHistory,
   ConfigNodes,
   Configuration,
@@ -60,7 +59,9 @@ export function Revisions({ current }: { current: Configuration }) {
               nameColumn(t.author, (row) => row.author),
               proseColumn(t.changedSettings, (row) => row.changed.join(", ")),
             ]}
-            actions={(row) => (!inUse(row) || !!current.replaced) && <Rollback revision={row.revision} current={current} />}
+            actions={(row) =>
+              (!inUse(row) || !!current.replaced) && <Rollback revision={row.revision} current={current} />
+            }
           />
         )}
       </Loaded>
@@ -75,14 +76,19 @@ interface RollbackProps {
 
 function Rollback({ revision, current }: RollbackProps) {
   const run = (value: FormValues) =>
-    change<ChangeOutcome>("POST", "/configs/rollback", {
+    change<ConfigNodes>("POST", "/configs/rollback", {
       revision,
       base: current.revision,
       restore_credentials: !!value("restore"),
       ...trialOf(value),
     });
   return (
-    <Action label={t.rollBack} subject={`${t.revision} ${revision}`} run={run} done={(outcome) => reportOutcome(outcome, t.applied)}>
+    <Action
+      label={t.rollBack}
+      subject={`${t.revision} ${revision}`}
+      run={run}
+      done={(outcome) => reportOutcome(outcome, t.applied)}
+    >
       <Preview revision={revision} current={current} />
       <TrialField />
     </Action>
@@ -96,19 +102,29 @@ function Preview({ revision, current }: RollbackProps) {
   const kept = plan.data?.kept ?? [];
   return (
     <>
-      <Loaded from={plan}>{({ text, changed }) => <ChangePreview before={current.text} after={text} changed={changed} />}</Loaded>
+      <Loaded from={plan}>
+        {({ text, changed }) => <ChangePreview before={current.text} after={text} changed={changed} />}
+      </Loaded>
       {kept.length > 0 && <Notice tone="warn">{t.credentialsKept(listOf(kept))}</Notice>}
       {(kept.length > 0 || restore) && (
-        <Checkbox name="restore" label={t.restoreCredentials} checked={restore} onChange={(event) => setRestore(event.currentTarget.checked)} />
+        <Checkbox
+          name="restore"
+          label={t.restoreCredentials}
+          checked={restore}
+          onChange={(event) => setRestore(event.currentTarget.checked)}
+        />
       )}
     </>
   );
 }
 
 export function Rollout() {
-  const resolve = (node: string, verb: string) => () => change<ChangeOutcome>("POST", escaped`/configs/nodes/${node}/${verb}`);
-  const report = (name: string, success: string) => ({ nodes }: ChangeOutcome) =>
-    showToast(nodes.some(({ node, state }) => node === name && state === "failed") ? t.failsAgain : success);
+  const resolve = (node: string, verb: string) => () =>
+    change<ConfigNodes>("POST", escaped`/configs/nodes/${node}/${verb}`);
+  const report =
+    (name: string, success: string) =>
+    ({ nodes }: ConfigNodes) =>
+      showToast(nodes.some(({ node, state }) => node === name && state === "failed") ? t.failsAgain : success);
   return (
     <Card title={t.nodes} hint={t.rolloutHint}>
       <Loaded from={useResource<ConfigNodes>("/configs/nodes")}>
@@ -138,7 +154,7 @@ export function Rollout() {
                     subject={node}
                     effect={t.fastForwardEffect}
                     run={resolve(node, "fast_forward")}
- done={report(node, t.applied)}
+                    done={report(node, t.applied)}
                   />
                 </>
               )

@@ -1,4 +1,4 @@
-import type { PathAuditOrigin, PathAuditReport } from "../../api/documents";
+import type { OriginVerdict, PathAuditReport } from "../../api/documents";
 import { useResource } from "../../api/resource";
 import { Card, Loaded } from "../../components/layout";
 import { Unreachable } from "../../components/list";
@@ -27,7 +27,7 @@ export function Arrivals() {
         {({ origins, unreachable }) => (
           <>
             <Unreachable nodes={unreachable} />
-            <Table<PathAuditOrigin>
+            <Table<OriginVerdict>
               rows={origins}
               identify={(row) => row.origin_id}
               empty={t.noTally}
