@@ -25,7 +25,7 @@ class Company:
     def __init__(self, net):
         self.net, self.stopping, self.connects = net, threading.Event(), collections.Counter()
         self.cluster = Cluster(net, ["fra-1", "fra-2", "fra-3"], etcd=True, peer_timeout=PATIENT, node={"site": "Frankfurt"})
-        # The archive takes one tree of topics, so events of the route "surplus" become dead letters.
+        # The archive takes one tree of topics, so events of the route "surplus" wait.
         self.archive = net.node("archive", receiver={"peer": [{"name": "fra-*", "topics": ["audit/#"]}]},
                                 routes=[{"name": "all", "to": ["files"]}], **self.identity("archive", "Dublin"))
         for node in self.cluster:

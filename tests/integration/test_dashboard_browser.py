@@ -16,10 +16,12 @@ from harness.config_api import alarms, edited, limit_of
 from harness.dashboard_client import PASSWORD, add_account, setup_code
 from harness.fake_appliance import FakeAppliance
 from harness.forms import long_form
+from harness.http_hook import Hook
 from harness.net import Net
 from harness.node import UnixConnection, binary
 from harness.path_audit import deliver, has_row, wipe
 from harness.senders import TO_FILES, input_node, post
+from harness.sessions import publish_all
 from harness.waiting import wait_until
 
 pytestmark = [pytest.mark.skipif(not (installed() and binary()), reason="needs the program and `tools/dev install browser`"),
@@ -298,12 +300,20 @@ def test_a_new_account_works_on_all_nodes_and_changes_its_password(admin, browse
 
 
 @long_form
-def test_dead_letters_are_retried_and_removed(admin, company):
+def test_dead_letters_are_retried_and_removed(browser, net, request):
+    hook = Hook(lambda _: (400, b""))
+    request.addfinalizer(hook.stop)
+    node = net.node("gw", listener=True, upstreams={"out": {"protocol": "http", "addresses": [hook.url()]}},
+                    routes=[{"name": "surplus", "topics": ["surplus"], "to": ["out"]}],
+                    api={"bind": f"127.0.0.1:{net.ports.take()}"}).start()
+    publish_all(node, 1, topic="surplus")
+    add_account(node)
+    browser.sign_in(node)
     for label, counter in (("Retry", "retried"), ("Remove", "dropped")):
-        wait_until(lambda: company.first.must("dead-letter", "list")["data"], 60)  # the archive rejects the event again
-        admin("loads", url_of(company.first))
-        admin("settlesDeadLetter", label, "surplus")
-        assert sum(row[counter] for row in company.first.status()["dead_letters"]) == 1
+        wait_until(lambda: node.request("GET", "/spool/dead-letters").document["data"], 60)  # the server rejects it again
+        browser.run("loads", url_of(node))
+        browser.run("settlesDeadLetter", label, "surplus")
+        assert sum(row[counter] for row in node.status()["dead_letters"]) == 1  # once
 
 
 @long_form
