@@ -70,6 +70,25 @@ def test_queue_moves_to_another_upstream(gateway):
     assert not {"spool_orphaned", "source_orphaned", "source_bytes_lost", "orphaned_bytes_lost"} & alarms(gateway)  # once
 
 
+def test_new_events_do_not_overtake_the_queue_of_a_renamed_route(gateway):
+    far = gateway.net.receiver()
+    start(gateway, {"old": far.link}, TO_OLD, messages=0, lines=0)
+    wanted = [b"%04d" % number + b"x" * 50_000 for number in range(120)]  # several batches
+
+    def send(payloads):
+        client = mqtt.Client(int(gateway.tables["listener"][0]["bind"].rsplit(":", 1)[1]), "pub")
+        for payload in payloads:
+            client.publish("up/x", payload, 1)
+        client.close()
+    send(wanted[:100])
+    fresh = with_routes(gateway, {"old": far.link}, [{**TO_OLD[0], "name": "renamed", "category": "up"}, TO_OLD[1]])
+    assert gateway.run("apply", "--no-confirm", "--move-queued", "up/old=renamed/old", text=fresh)[0] == 0
+    send(wanted[100:])
+    far.start()
+    wait_until(lambda: len(readers.lines_so_far(far.events_dir, "up")) == len(wanted), 40)
+    assert [one[:4] for one in readers.lines(far.events_dir, "up")] == [one[:4] for one in wanted]
+
+
 @pytest.mark.parametrize("parked", [False, True])
 def test_queue_of_a_relay_moves_to_its_own_files(gateway, request, parked):
     server, receiver = Http(gateway.net), {"link": nowhere(gateway), "dir": gateway.directory.parent / "events"}
