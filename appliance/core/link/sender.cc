@@ -40,7 +40,7 @@ SenderQueue& open(SenderState& state, SenderRangeOwners& range_owners, SourceInd
   SenderQueue& s = it->second;
   s.id = stream.stream;
   s.source = source;
-  s.opened = state.streams_opened++;
+  s.far_ranges.opened = state.streams_opened++;
   s.settled = s.next = stream.settled;
   s.assigned = stream.assigned;
   s.far = stream.far;
@@ -287,7 +287,7 @@ std::map<StreamId, FarWait> SenderCore::far_waits() const {
     if (!state_.sources[s.source].wants_far || s.far >= s.settled) continue;
     FarWait& wait = out[id];
     wait.source = s.source;
-    wait.opened = s.opened;
+    wait.opened = s.far_ranges.opened;
     for (const ReceiverProgress& use : s.use)
       wait.given_below.push_back(std::max({use.sent_below, use.known_below, use.unasked ? s.assigned : 0}));
     for (const Range& r : s.far_ranges.acked.missing(s.far, s.settled)) wait.positions.add(r.first, r.last);

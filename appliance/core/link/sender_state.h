@@ -120,7 +120,6 @@ struct RangeOwner {
 struct SenderQueue {  // Large class: the record of a stream
   StreamId id;
   SourceIndex source = 0;
-  uint64_t opened = 0;  // the number of streams before it
   uint64_t settled = 0;
   uint64_t next = 0;      // end of the last batch offered
   uint64_t assigned = 0;  // SenderStream::assigned
@@ -131,6 +130,7 @@ struct SenderQueue {  // Large class: the record of a stream
   struct {
     RangeSet acked;
     RangeSet unreported;                     // of these: not yet in an effect
+    uint64_t opened = 0;                     // FarWait::opened
   } far_ranges;                              // above `far`
   RangeSet rejected;                         // above settled, reported as Rejected
   std::map<uint64_t, Reject> early_rejects;  // from RESUMED, not offered yet
