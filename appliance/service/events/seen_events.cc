@@ -34,8 +34,9 @@ uint64_t part_size(event::BlockKind kind) {
   return kind == event::BlockKind::message ? 1U << 8U : 1U << 15U;
 }
 
+/// Each commit writes its slices whole. With 64 messages, a receiver of 100 a second wrote 11 % more to its flash.
 uint64_t slice_size(event::BlockKind kind) {
-  return kind == event::BlockKind::message ? 64 : PageSamples::kKeptMax;
+  return kind == event::BlockKind::message ? 16 : PageSamples::kKeptMax;
 }
 
 /// Returns the beginning of the names of the pages of a stream.

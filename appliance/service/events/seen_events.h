@@ -33,7 +33,7 @@
 // pages, so a page with kPageRanges puts further small ranges into parts: entries of their
 // own for 2^15 bytes or 256 messages.
 //
-// A page keeps few samples of its older events. So each slice of 2^12 bytes or 64 messages also has *recent samples*:
+// A page keeps few samples of its older events. So each slice of 2^12 bytes or 16 messages also has *recent samples*:
 // of each message, and of the first lines of each block. They have eras instead of generations. An era ends with its
 // generation or at kSeenEraBytes, and two are kept. Release 0.4.0 never reads these entries.
 #pragma once
@@ -59,7 +59,7 @@
 
 namespace ph::relay {
 
-inline constexpr uint64_t kSeenEraBytes = 32 << 20;  // four million samples
+inline constexpr uint64_t kSeenEraBytes = 32 << 20;  // three million samples
 
 class SeenEvents {
  public:
