@@ -525,11 +525,6 @@ void LostFiles::report_unreadable(const Archive& archive, const LogName& owner) 
                      : "it was made while the agent was stopped, and only gzip and zstd can be read");
 }
 
-void LostFiles::report_outrun(const LogName& log) {
-  report(parts_.path(log.directory, log.original),
-         "it was rotated while the agent was stopped, and the file that the agent had been reading is gone");
-}
-
 void LostFiles::report(const std::string& path, std::string text) {
   log_error("source_lines_missed", {{"path", path}, {"reason", text}});
   const bool own = missed_.size() < kMissedPathsMax || missed_.contains(path);

@@ -101,7 +101,6 @@ class LostFiles {
   void note_examined(const Archive& archive, bool taken);
   void report_rest(const Archive& archive, UnpackedFile::End end, UnpackedFile& file);
   void report_unreadable(const Archive& archive, const LogName& owner);
-  void report_outrun(const LogName& log);
   void report(const std::string& path, std::string text);
 
   Parts& parts_;
@@ -109,7 +108,11 @@ class LostFiles {
   ArchiveIndex index_;
   ArchivePlaceholders placeholders_{parts_};
   PastFiles past_;
-  OutrunLogs outrun_{parts_, past_, [this](const LogName& log) { report_outrun(log); }};
+  OutrunLogs outrun_{
+      parts_, past_, [this](const LogName& log) {
+        report(parts_.path(log.directory, log.original),
+               "it was rotated while the agent was stopped, and the file that the agent had been reading is gone");
+      }};
   std::unique_ptr<port::Timer> timer_;
   std::set<std::pair<std::string, std::string>> noticed_;  // directory and name
   std::map<uint64_t, bool> examined_;                      // by a hash of an archive's state; true: it has a generation
