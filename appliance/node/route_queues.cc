@@ -316,7 +316,7 @@ Result<> RouteQueues::open_moved() {
       PH_ASSIGN(auto made, open_source({.route = r.route, .target = r.target, .wants_far = wants_far(*route)},
                                        *moved.log, *moved.retention));
       for (const auto& later : routes_.at(static_cast<size_t>(route - settings_.routes.begin())).sources)
-        if (later->target() == r.target) made->precede(*later);
+        if (later->target() == r.target) made->order.precede(later->order);
       moved.sources.push_back(std::move(made));
     }
   }

@@ -39,23 +39,13 @@ std::vector<port::OpenStream> ParkingSource::open_streams() {
   return all;
 }
 
-void ParkingSource::precede(ParkingSource& later) {
-  PH_ASSERT(!later_ && &later != this, "a moved queue has one successor");
-  later_ = &later;
-  ++later.earlier_;
-}
-
-port::Pulled ParkingSource::next_of_main(size_t bytes_max) {
-  if (earlier_ > 0 || queues_.congested() || catching_up_->pending()) return port::NotReady{};
-  port::Pulled pulled = main().next(bytes_max);
-  if (later_ && std::holds_alternative<port::Empty>(pulled)) {
-    --later_->earlier_;
-    std::exchange(later_, nullptr)->queues_.wake_output();
-  }
-  return pulled;
-}
-
 port::Pulled ParkingSource::next(size_t bytes_max) {
+  const auto next_of_main = [this](size_t bytes) -> port::Pulled {
+    if (order.waits() || queues_.congested() || catching_up_->pending()) return port::NotReady{};
+    port::Pulled pulled = main().next(bytes);
+    if (std::holds_alternative<port::Empty>(pulled)) order.drained();
+    return pulled;
+  };
   parked_turn_ = !parked_turn_;
   port::Pulled first = parked_turn_ ? next_parked(bytes_max) : next_of_main(bytes_max);
   if (std::holds_alternative<port::Batch>(first)) return first;

@@ -3,6 +3,7 @@
 #pragma once
 
 #include "store/spool/parked_queues.h"
+#include "store/spool/queue_order.h"
 
 namespace ph::spool {
 
@@ -64,8 +65,6 @@ class ParkingSource final : public port::EventSource {
   port::TargetCounters counters() const override { return queues_.counters(); }
   Mark mark() const override;
 
-  /// Makes `later` wait until this source has returned its events, which are older. Call it before the first next().
-  void precede(ParkingSource& later);
   LogSource& main() const { return queues_.main(); }
   const ParkedQueues& queues() const { return queues_; }
   /// Runs `done` when the cursors are on disk as they are now. Unlike persist_now(), it does not wait for later
@@ -74,18 +73,17 @@ class ParkingSource final : public port::EventSource {
   /// Writes all changes for an orderly end. `done` runs when they are durable or have failed.
   void stop(port::Task done) { queues_.persist(std::move(done), true); }
 
+  QueueOrder order{[this] { queues_.wake_output(); }};
+
  private:
   ParkingSource(LogSourceOptions options, ParkingContext context);
   LogSource& of(StreamId stream);
-  port::Pulled next_of_main(size_t bytes_max);
   port::Pulled next_parked(size_t bytes_max);
 
   const std::function<uint64_t(uint64_t)> first_awaited_;
   const bool keeps_spares_;
   ParkedQueues queues_;
   bool parked_turn_ = false;
-  ParkingSource* later_ = nullptr;            // waits for this source
-  size_t earlier_ = 0;                        // sources for which this one waits
   std::unique_ptr<port::Timer> catching_up_;  // pending: the main stream pauses
   Instant next_catch_up_{};
   mutable uint64_t awaited_ = 0;   // the latest record found whose far acknowledgement is awaited
