@@ -54,7 +54,7 @@ def test_a_silent_origin_is_stale_until_it_returns_or_is_retired(net):
     has_row([dc], state="stale")
     assert run(dc, "fleet", "forget", "edge").returncode == 0
     wait_until(lambda: audit([dc])["data"] == [], 30, lambda: audit([dc]))
-    assert audit([dc.restart()])["data"] == []
+    assert audit([dc.restart()])["data"] == []  # once
     edge.start()
     has_row([dc], state="complete", arrived=150)
 
@@ -70,7 +70,7 @@ def test_a_gateway_behind_a_dead_relay_is_stale_at_once(net):
         row = gateway(dc, "edge")
         assert (row["state"], row["rate_current"], row["verdict"]["state"]) == ("away", False, "stale")
         assert row["last_contact_seconds"] < 60
-    assert [group["online"] for group in dc.request("GET", "/fleet/groups?by=via").document["data"]] == [0, 0]
+    assert [group["online"] for group in dc.request("GET", "/fleet/groups?by=via").document["data"]] == [0, 0]  # once
     assert "relay" in has_row([dc], state="stale")["reason"]
     relay.start()
     has_row([dc], state="complete")
@@ -83,7 +83,8 @@ def test_a_loss_is_one_alarm_and_its_period_shows_it_after_the_alarm(net):
     missed = has_row([dc], state="missing", missing=500, intact=False)
 
     def losses(query=""):
-        return [one["since_at"] for one in dc.request("GET", "/alarms" + query).document["data"] if one["code"] == "events_missing"]
+        listed = dc.request("GET", "/alarms" + query).document["data"]
+        return [one["since_at"] for one in listed if one["code"] == "events_missing"]
     raised = wait_until(losses, 30)
 
     @eventually
@@ -91,7 +92,7 @@ def test_a_loss_is_one_alarm_and_its_period_shows_it_after_the_alarm(net):
         assert gateway(dc, "edge")["verdict"]["missing"] == 500
         assert dc.request("GET", "/fleet").document["missing"] == 1
         assert [row["name"] for row in dc.request("GET", "/fleet/gateways?trouble=missing").document["data"]] == ["edge"]
-    assert run(dc, "audit").returncode == 1
+    assert run(dc, "audit").returncode == 1  # once
     dc.restart()
     assert wait_until(losses, 30) == raised and not losses("?activated=false")
     assert run(dc, "alarms", "resolve", "events_missing").returncode == 0
@@ -131,7 +132,7 @@ def test_a_loss_at_a_renamed_relay_fails_the_command(net):
     has_row([dc], state="unknown", unknown=500)
     assert run(dc, "audit", "--path").returncode == 3
     wait_until(lambda: "events_unconfirmed" in alarms(dc), 60)
-    assert run(dc, "audit").returncode == 3
+    assert run(dc, "audit").returncode == 3  # once
 
 
 @pytest.mark.parametrize("verb", ["retry", "drop"])
@@ -214,6 +215,6 @@ def test_the_command_has_a_line_for_each_origin_with_trouble_and_one_for_the_res
     wait_until(lambda: [(row["state"], row["arrived"]) for row in audit([dc])["data"]] == [("complete", 1)] * 8, 60)
     shops[2].kill()
     wait_until(lambda: audit([dc])["state"] == "stale", 30)
-    lines = run(dc, "audit", "--path").stdout.splitlines()
+    lines = run(dc, "audit", "--path").stdout.splitlines()  # once
     assert [line.split()[:2] for line in lines] == [["shop-2", "STALE"], ["3", "other"]], lines
     assert "clicks" in run(dc, "audit", "--path", "--origin", "shop-1").stdout

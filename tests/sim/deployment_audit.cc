@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <iterator>
+#include <ranges>
 
 #include "base/hash.h"
 #include "node/alarm_rules.h"
@@ -118,7 +119,8 @@ void AuditCheck::judge(const Rows& rows) {
   judge_alarms();
 }
 
-/// An origin that loses its disk forgets the events beyond its last tally, and no node has heard of them.
+/// An origin that loses its disk forgets the events beyond its last tally, and no node has heard of them. A clone
+/// whose original is cut off looks the same, so the answer must be true for one of two machines with one id.
 void AuditCheck::judge_complete(const Flow& flow, const tally::Row& row) {
   const Duration age = stage_.world.wall() + asked_host(stage_, flow.destination)->clock_offset -
                        from_unix_ms(static_cast<int64_t>(row.until_ms));
@@ -133,15 +135,21 @@ void AuditCheck::judge_complete(const Flow& flow, const tally::Row& row) {
     const Destination& to = stage_.plan.destinations[d];
     if (to.group != flow.destination || to.kind == TargetKind::subscriber) continue;  // it may read much later
     const EventCopies arrived = ledger.arrived_at(d);
-    uint64_t absent = 0, reported = row.resolved + row.elsewhere;
+    std::map<size_t, uint64_t> absent_of_host;
+    uint64_t reported = row.resolved + row.elsewhere;
     for (const tally::Row::Drop& drop : row.drops) reported += drop.policy == "filter" ? 0 : drop.events;
     for (size_t n = 0; n < acknowledged_.size(); ++n) {
       const LedgerEvent& event = ledger.events()[n];
       if (event.noise || ledger.origin_of(event) != flow.origin || name_of(event.input) != flow.category) continue;
       if (arrived.contains(n)) reported += arrived.at(n) - 1;
       const bool forgotten = event.excuses.contains(d) && event.excuses.at(d).contains(Excuse::origin_disk);
-      if (!arrived.contains(n) && !forgotten && acknowledged_[n] < stage_.world.now() - age) ++absent;
+      absent_of_host[event.host] += !arrived.contains(n) && !forgotten && acknowledged_[n] < stage_.world.now() - age;
     }
+    const size_t clone = stage_.hosts.size() - 1;
+    if (stage_.plan.accident == Accident::clone && stage_.hosts[clone].exists &&
+        absent_of_host.contains(stage_.plan.victim))
+      absent_of_host.try_emplace(clone);
+    const uint64_t absent = absent_of_host.empty() ? 0 : std::ranges::min(absent_of_host | std::views::values);
     if (absent > reported) fault(fmt::format("{} earlier events are not in {}", absent - reported, name_of(to.kind)));
   }
 }
@@ -165,8 +173,9 @@ bool AuditCheck::has_cause(size_t host, std::string_view code) const {
   const auto happened = [this](std::string_view action) { return stage_.history.contains(action); };
   const bool struck = plan.accident != Accident::none &&
                       happened(plan.accident == Accident::resume ? "resumes" : name_of(plan.accident) + " of ");
-  const bool outage = struck || happened(" is stopped") || happened(" is killed") || happened(" loses power") ||
-                      happened(" targets") || happened(" is reloaded") || happened("deny all");
+  const bool outage =
+      struck || std::ranges::any_of(stage_.hosts, [](const StageHost& one) { return one.down_until > Instant{}; }) ||
+      happened(" targets") || happened(" is reloaded") || happened("deny all");
   const std::map<std::string_view, bool> causes = {
       {"events_missing", struck},
       {"events_unconfirmed", struck || std::ranges::any_of(stage_.hosts, &StageHost::clock_went_back)},

@@ -171,7 +171,11 @@ TEST(Deployments, seeds_with_sites_that_once_failed) {
       21001384,  // a clone settles the positions that its original has sent to other receivers
       22001414,  // a second path brings lost events after the clock of their origin was set back
       22005764,  // an origin counts events twice whose route was renamed, and its receiver is wiped
-      22006949, 23003620, 23009066, 24004814, 24008638,
+      22006949,  // a wrong answer of the audit without an accident
+      23003620,  // the same after the data of an edge is rolled back
+      23009066,  // the same with wrong clocks, after the data of a relay is rolled back
+      24004814,  // the same with wrong clocks, after one of several relays is wiped
+      24008638,  // the same with a cloned receiver
       22007529,  // the first watermark of a clone follows a surplus of its original
       23008815,  // a relay is lost with retained values, while the link to the other one stays open
   };

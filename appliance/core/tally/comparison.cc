@@ -204,7 +204,7 @@ class Comparison {
     doubt_.surplus = excess(doubt_.surplus, more);
   }
 
-  /// Returns true if the origin has sent nothing behind this watermark, and has been heard since the last arrival.
+  /// Returns true if the origin has sent nothing behind this watermark, and a sign of life follows the last arrival.
   bool pauses(const Watermark& watermark) const {
     return watermark.sent == latest_.hops.front().sent && latest_.hops.front().queued + latest_.unread_bytes == 0 &&
            std::ranges::all_of(coverage_.views, &View::quiet);
@@ -242,8 +242,8 @@ class Comparison {
 
   /// The origin counts 100 events, and 120 have arrived, because 20 came twice. If it then loses one of the next 100,
   /// there are 219 arrivals for a count of 200, and the loss would never show. So the surplus closes the period, and is
-  /// expected from then on. If only times tell the earlier events from the later ones, it is a doubt: after a step back
-  /// of the clock, a later event looks like a surplus, and would be missing once the origin has counted it.
+  /// expected from then on. If only times separate the earlier events from the later ones, it is a doubt: after a step
+  /// back of the clock, a later event looks like a surplus, and would be missing once the origin has counted it.
   ///
   /// Two copies of one memory snapshot share a run, and may report 120 and 110 in turn. A surplus measured against the
   /// lower count would be missing from the higher one. So only the highest count of a run proves one.

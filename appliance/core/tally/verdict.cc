@@ -54,7 +54,7 @@ std::string explain(const Row& row) {
 
 void add_flow(std::optional<Row>& origin, const Row& flow) {
   if (flow.retired) return;
-  if (!origin) origin = Row{.state = State::complete, .until_ms = flow.until_ms};
+  if (!origin) origin.emplace().until_ms = flow.until_ms;
   if (origin->flow.empty() || flow.is_worse(*origin)) {
     const std::string text = explain(flow);
     origin->reason = text.empty() ? text : std::string(category_of(flow.flow)) + ": " + text;

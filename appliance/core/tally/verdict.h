@@ -16,19 +16,7 @@ std::string_view name_of(State state);
 
 /// Once the last tally has arrived:
 /// taken + surplus + unread_events = arrived + on_the_way + dropped + elsewhere + missing + resolved + unknown.
-struct Row {
-  struct Drop {
-    std::string node;
-    std::string_view policy;
-    uint64_t events = 0;
-  };
-  struct Wait {
-    std::string node;
-    uint64_t events = 0;
-    uint64_t dead_letters = 0;
-  };
-  Flow flow;
-  std::string origin;             // empty without a tally
+struct Numbers {
   std::optional<uint64_t> taken;  // nullopt without a tally
   uint64_t arrived = 0;
   uint64_t on_the_way = 0;
@@ -44,6 +32,23 @@ struct Row {
   uint64_t vanished_bytes = 0;
   uint64_t unconfirmed = 0;  // the part of `unknown` that needs an operator
   uint64_t adopted = 0;      // the part of `unknown` that may have arrived as events of a relay
+
+  uint64_t lost() const { return resolved - unverified; }
+};
+
+struct Row : Numbers {
+  struct Drop {
+    std::string node;
+    std::string_view policy;
+    uint64_t events = 0;
+  };
+  struct Wait {
+    std::string node;
+    uint64_t events = 0;
+    uint64_t dead_letters = 0;
+  };
+  Flow flow;
+  std::string origin;  // empty without a tally
   std::vector<Drop> drops;
   std::vector<Wait> waiting;
   State state = State::unknown;
@@ -63,7 +68,6 @@ struct Row {
   std::optional<uint64_t> agreed;  // the watermark with this count has all arrivals, but those beyond its heads
   bool provisional = false;        // time alone can change the row
 
-  uint64_t lost() const { return resolved - unverified; }
   /// Returns true if this row is a better reason for a look at its origin.
   bool is_worse(const Row& other) const { return std::pair(state, intact) < std::pair(other.state, other.intact); }
 };
