@@ -219,6 +219,16 @@ def test_the_history_of_the_file_marks_no_revision_while_an_edit_is_in_use(gatew
     assert not any(row["current"] for row in gateway.revisions().values())
 
 
+def test_the_current_revision_is_applied_if_the_node_uses_an_edit_that_was_undone(gateway):
+    gateway.start()
+    text = gateway.text(broker={"inflight_max": 11})
+    assert gateway.run("apply", "--no-confirm", text=text)[0] == 0
+    gateway.file.write_text(gateway.text(broker={"inflight_max": 12}))
+    assert gateway.systemd.restart() == 0
+    gateway.file.write_text(text)
+    assert [gateway.run("apply", "--no-confirm", text=text)[1]["state"] for _ in range(2)] == ["applied", "unchanged"]
+
+
 def test_a_revert_names_the_events_that_it_strands_before_and_afterwards(net):
     node = net.node("gw", listener=True).start()
     far = net.receiver()

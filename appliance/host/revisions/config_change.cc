@@ -357,11 +357,7 @@ HelperAnswer ConfigChange::change(RevisionLog& log, const std::string& text, con
   if (!fresh) return refusal(kInvalid, next.warnings);
   next.warnings += unused_file_warnings(next.before, text, next.files, directory_);
   next.after = without_removed_admins(text, next.warnings);
-  if (next.after == next.before && next.after == file && next.files.empty())
-    return {
-        0,
-        fmt::format("{}revision {} is in use already; the configuration stays the same", next.warnings, log.current()),
-        {{"schema", 1}, {"revision", log.current()}, {"state", "unchanged"}}};
+  if (next.after == next.before && next.after == file && next.files.empty()) return keep(log, next);
   auto planned = plan(*fresh, next.before, options.queues);
   if (!planned)
     return planned.error().code == queue_errors::bad_decision ? refusal(kInvalid, planned.error().detail)
@@ -380,6 +376,17 @@ HelperAnswer ConfigChange::change(RevisionLog& log, const std::string& text, con
   if (old && options.return_queued)
     for (const QueueMove& back : successors(*fresh, *old)) next.undone.push_back(back.reversed());
   return activate(log, next, options);
+}
+
+/// The file has the current revision. But the node may have read an edit that was undone since, and so lack a deny rule
+/// that the file has.
+HelperAnswer ConfigChange::keep(const RevisionLog& log, const Change& same) {
+  const bool differs = find_node({same.after}) && !node_uses(same.after, log);
+  if (const auto used = differs ? use(same.before, same.after) : Result<>(); !used) return failure(used.error());
+  return {0,
+          fmt::format("{}revision {} is in use {}", same.warnings, log.current(),
+                      differs ? "again, instead of an edit of the file" : "already; the configuration stays the same"),
+          {{"schema", 1}, {"revision", log.current()}, {"state", differs ? "applied" : "unchanged"}}};
 }
 
 /// Finds the queues that lose their reader. The running node reports the waiting events; without it, each target that

@@ -91,6 +91,7 @@ class ConfigChange {
   Result<QueuePlan> plan(const settings::Settings& fresh, const std::string& before,
                          const QueueDecision& decision) const;
   std::vector<Queue> stranded_by_revert(const RevisionLog& log, const PendingChange& pending) const;
+  HelperAnswer keep(const RevisionLog& log, const Change& same);
   HelperAnswer activate(RevisionLog& log, const Change& change, const ChangeOptions& options);
   Result<> use(const std::string& before, const std::string& after);
   Result<> reload(const std::string& socket, const std::string& next_socket);
