@@ -151,6 +151,27 @@ def test_dead_letters_wait_until_an_operator_decides(net, request, verb):
     has_row([dc], state="complete", arrived=int(verb == "retry"), intact=verb == "retry", waiting=[])
 
 
+def test_dead_letters_on_a_lost_disk_are_not_complete(net):
+    dc = net.node("dc", receiver={"categories_max": 1}, routes=[{"name": "all", "to": ["files"]}])
+    relay = net.relay("relay", [dc])
+    edge = net.edge("edge", [relay])
+    net.start()
+    deliver(edge, 1)
+    has_row([dc], arrived=1)
+
+    def has_second(**fields):
+        @eventually(seconds=90)
+        def _():
+            rows = {row["category"]: row for row in audit([dc])["data"]}
+            assert "second" in rows and {name: rows["second"][name] for name in fields} == fields
+    append(edge.source_dir / "second/1.log", b"refused\n" * 10)
+    has_second(state="on_the_way", dropped=10)
+    relay.kill()
+    shutil.rmtree(relay.data)
+    relay.start()
+    has_second(state="unknown", unknown=10, dropped=0)
+
+
 @pytest.mark.parametrize("before_the_retry", ["further messages", "restart"])
 def test_retried_dead_letters_of_messages_are_not_missing(net, request, before_the_retry):
     dc = net.node("dc", receiver={"categories_max": 1}, routes=[{"name": "all", "to": ["files"]}])

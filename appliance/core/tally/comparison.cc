@@ -348,6 +348,17 @@ class Comparison {
   ///   none                                                              on_the_way; unknown at a replaced origin
   ///
   /// Unknown events that an operator has closed as unverified are resolved instead.
+  /// Dead letters that waited on a lost disk are gone although nobody has removed them, unless they were retried.
+  void add_drops_of(const Coverage::Step& step, uint64_t& rest) {
+    Drops drops = step.hop->drops;
+    if (step.gone && drops.size() > kDeadLetterPolicy) {
+      const uint64_t letters = take_from(rest, take_from(drops[kDeadLetterPolicy], step.hop->dead_letters));
+      row_.unknown += letters;
+      if (letters > 0) row_.reason = "dead letters waited at " + step.hop->name + ", which was replaced or removed";
+    }
+    add_drops(row_, step.hop->name, drops, rest);
+  }
+
   void fill_numbers() {
     row_.flow = latest_.flow();
     row_.origin = latest_.hops.front().name;
@@ -360,7 +371,7 @@ class Comparison {
     row_.resolved = std::min(finding_.missing, finding_.resolved);
     row_.missing = finding_.missing - row_.resolved;
     uint64_t rest = excess(*row_.taken + row_.surplus, stored_ + finding_.missing);
-    for (const Coverage::Step& step : coverage_.steps) add_drops(row_, step.hop->name, step.hop->drops, rest);
+    for (const Coverage::Step& step : coverage_.steps) add_drops_of(step, rest);
     for (const Coverage::Step& step : coverage_.steps) {
       const uint64_t queued = take_from(rest, step.gone ? 0 : step.hop->queued);
       const bool stranded = circumstances_.origin_replaced && &step == &coverage_.steps.front();
