@@ -251,6 +251,7 @@ def test_parked_events_delay_no_others_and_survive_their_core(net, make_cluster,
     wait_total(a, "delivered", 500)
     wait_until(lambda: list(a.data.glob("spool/all~p*")) and len(list((b.data / "copies").iterdir())) == 2, 30)
     wait_total(edge, "delivered", 1000)
+    wait_until(lambda: len(server.lines("good")) >= 500, 30)  # a broker acknowledges before its subscriber has them
     assert (server.lines("good"), a.total("dead_lettered")) == (sent["good"], 0)  # once
     holds_for(lambda: a.total("queued") == 500, 2)  # the holder learns that the main log is empty
     lose(a)
