@@ -67,7 +67,7 @@ def check_limit(node):
 
 
 def test_retained_messages_follow_the_limit_and_its_reload(net):
-    node = limited(net)
+    node = limited(net, retained_max=10_000)  # with the default, a full store refuses the publisher
     publish_all(node, (f"r/{n}" for n in range(400)), retain=True)
     check_limit(node)
     stored = node.status()["mqtt"]["retained"]
