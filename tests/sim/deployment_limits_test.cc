@@ -27,8 +27,9 @@ TEST(SpareCopies, go_first_at_the_limit_of_source_files) {
       // The agent tracks only a window of the backlog of one category.
       const std::string directory = fmt::format("/in/category{}", written % 4);
       const std::string name = fmt::format("2026{:06}.log", written);
-      edge.files().append(directory + "/" + name, fmt::format("{}{:05}\n", kEventMark, written));
-      edge.files().make_durable(directory + "/" + name);
+      const std::string path = fmt::format("{}/{}", directory, name);
+      edge.files().append(path, fmt::format("{}{:05}\n", kEventMark, written));
+      edge.files().make_durable(path);
       edge.changed(directory, name);
       if (written % kBatch == 0) world.run_for(5s);
     }

@@ -1,5 +1,7 @@
 #include "service/tally/documents.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <array>
 #include <tuple>

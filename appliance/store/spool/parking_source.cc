@@ -16,7 +16,8 @@ constexpr Duration kCatchUpEvery = 10s;
 }  // namespace
 
 ParkingSource::ParkingSource(LogSourceOptions options, ParkingContext context)
-    : first_awaited_(options.first_awaited),
+    : order([this] { queues_.wake_output(); }),
+      first_awaited_(options.first_awaited),
       keeps_spares_(options.keeps_spares()),
       queues_(std::move(options), std::move(context)),
       catching_up_(queues_.context().loop.make_timer()) {}

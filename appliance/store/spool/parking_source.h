@@ -73,7 +73,7 @@ class ParkingSource final : public port::EventSource {
   /// Writes all changes for an orderly end. `done` runs when they are durable or have failed.
   void stop(port::Task done) { queues_.persist(std::move(done), true); }
 
-  QueueOrder order{[this] { queues_.wake_output(); }};
+  QueueOrder order;
 
  private:
   ParkingSource(LogSourceOptions options, ParkingContext context);
