@@ -224,7 +224,7 @@ def test_masks_know_unicode_also_in_latin1_and_behind_invalid_bytes(net):
     node = net.node("gw", agent={}, receiver={"link": None}, routes=routes("files", filter=masks)).start()
     text = "CONTRASEÑA=año nombre=Ñúñez.\n"
     append(node.source_dir / "a.log", text.encode() + text.encode("latin-1") + "contraseña=a".encode() + b"\xffb .\n")
-    wait_total(node, "delivered", 3)
+    wait_until(lambda: len(readers.lines_so_far(node.events_dir, "a")) >= 3, 30, node.log)
     assert readers.lines(node.events_dir, "a") == [
         "CONTRASEÑA=*** nombre=***.".encode(), "CONTRASEÑA=*** nombre=***.".encode("latin-1"), "contraseña=*** .".encode()]
     done = node.command("config", "check", "--json", str(node.config_path))
