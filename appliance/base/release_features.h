@@ -19,6 +19,7 @@ enum class ReleaseFeature : uint8_t {
   session_eviction,
   hashed_ids,
   retention_of_unconfirmed,
+  chained_checkpoints,
 };
 
 struct ReleaseFeatureRow {
@@ -39,6 +40,8 @@ inline constexpr ReleaseFeatureRow kReleaseFeatures[] = {
      "ids at outputs and in envelopes end with a hash of the event; flush first, or a retry is stored twice"},
     {ReleaseFeature::retention_of_unconfirmed, DataLevel::v0_5_0,
      "on a nearly full disk, retain_age and retain_size also apply to the newest 1 GiB of unconfirmed chunks"},
+    {ReleaseFeature::chained_checkpoints, DataLevel::v0_5_0,
+     "from its next start, a relay notices a restore of its disk or memory by all events that it has sent"},
 };
 
 constexpr const ReleaseFeatureRow& feature_row(ReleaseFeature feature) {

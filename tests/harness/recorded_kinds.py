@@ -112,6 +112,7 @@ SIGNS = {
     "spool_end": entry(b"s/[^/]+/end$"),
     "spool_damage": entry(b"s/[^/]+/q/"),
     "spool_cursor": entry(b"s/[^/]+/t/[^/]+/cursor$"),
+    "spool_chained_cursor": entry(b"s/[^/]+/t/[^/]+/cursor$", rb"\x05"),
     "spool_stream": entry(b"s/[^/]+/t/[^/]+/stream$"),
     "spool_parked": entry(b"s/[^/]+/p/"),
     "waiting_ages": entry(b"s/[^/]+/t/[^/]+/waited$"),

@@ -3,7 +3,8 @@
 // Format, integers varint unless noted:
 //   u8 version 4, settled, events before settled, events before the beginning of this target, dropped, of which
 //   damaged, dead-lettered, duplicate, maybe duplicate, number of drops, each: first, last - first, events; then of the
-//   dropped: expired, by `full` and by `keep`; then, not in version 3: the late ranges (late_delivery.cc)
+//   dropped: expired, by `full` and by `keep`; then, not in version 3: the late ranges (late_delivery.cc);
+//   then, as version 5 if it is not 0: u32 chain
 #pragma once
 
 #include <cstdint>
@@ -40,6 +41,7 @@ struct CursorEntry {
   uint64_t dead_lettered = 0;
   uint64_t duplicate = 0;
   uint64_t maybe_duplicate = 0;
+  uint32_t chain = 0;       // of the records before settled (sent_records.h)
   std::vector<Drop> drops;  // ascending; not settled yet, though counted as dropped
   std::vector<LateRange> late;
 };

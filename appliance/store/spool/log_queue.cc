@@ -145,7 +145,7 @@ LogQueue::Pulled LogQueue::next_in_order(StreamId stream, size_t bytes_max, bool
   batch.last = handed_out_;
   if (const Out& last = out_.back(); options_.link && last.disposition == Disposition::deliver)
     batch.fingerprint =
-        fingerprint_of(ByteView(packed).substr(packed.size() - last_size), last.events_after - last.events);
+        fingerprint_of(ByteView(packed).substr(packed.size() - last_size), last.events_after - last.events, last.chain);
   batch.packed = Slice(std::move(packed));
   out.batch = std::move(batch);
   return out;
@@ -156,7 +156,8 @@ void LogQueue::hand_out(const Record& r, std::string& packed, uint64_t& events) 
   if (!r.damaged) events += r.events;
   handed_out_ = r.sequence + 1;
   handed_events_ = r.events_before + r.events;
-  out_.push_back({handed_out_, handed_events_, r.events, r.end_byte, r.accepted_at, disposition_of(r)});
+  const uint32_t chain = options_.chains() ? chain_after(handed_chain(), r) : 0;
+  out_.push_back({handed_out_, handed_events_, r.events, r.end_byte, r.accepted_at, disposition_of(r), 0, 0, chain});
   if (options_.book && disposition_of(r) == Disposition::released) options_.book->source.exact = false;
   if (r.events > 0) return;
   if (const auto header = event::decode_header(r.block.view()); header && !header->category.empty())
@@ -174,7 +175,8 @@ void LogQueue::hand_out_gap(std::string_view reason, const Out& out, std::string
   pack(packed, out.last - handed_out_, event::encode(block));
   handed_out_ = out.last;
   handed_events_ = out.events_after;
-  out_.push_back(out);
+  const uint32_t chain = handed_chain();
+  out_.emplace_back(out).chain = chain;
 }
 
 /// If the record that next() needs could not be read for a long time, it and all up to the next segment that can be
@@ -206,6 +208,7 @@ void LogQueue::advance(uint64_t settled) {
     const Out& o = out_.front();
     entry_.settled = o.last;
     entry_.events = o.events_after;
+    entry_.chain = o.chain;
     settled_byte_ = o.end_byte;
     count_passed(o.disposition, o.events);
     if (o.disposition == Disposition::deliver) count_passed(Disposition::rejected, o.rejected);

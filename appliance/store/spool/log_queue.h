@@ -38,6 +38,7 @@ struct LogSourceOptions {
   std::optional<Duration> keep;    // events that waited longer, while the node ran, are dropped
   bool link = false;               // the target compares OpenStream::assigned with a receiver before it calls next()
   bool several_receivers = false;  // the link has more than one address
+  bool chained = false;            // the data level allows CursorEntry::chain
   /// Returns the first position from `from` on whose far acknowledgement a producer or sender waits for. The log keeps
   /// settled records from there on, because a receiver may lose them. Null: it keeps none.
   std::function<uint64_t(uint64_t from)> first_awaited{};
@@ -59,6 +60,8 @@ struct LogSourceOptions {
   StreamId new_stream{};
 
   bool keeps_spares() const { return spares && link; }
+  /// A route that drops can send a record in one run, and a gap in its place in the next.
+  bool chains() const { return chained && link && overflow == Overflow::keep_all && !keep; }
 };
 
 class LogQueue {
@@ -139,11 +142,13 @@ class LogQueue {
     Disposition disposition;
     uint64_t rejected = 0;  // events, if the others are delivered
     uint64_t marker = 0;    // of a record without events: the hash of its category
+    uint32_t chain = 0;     // up to `last`
   };
   Result<> begin_at_oldest();
   Pulled next_in_order(StreamId stream, size_t bytes_max, bool local);
   void hand_out(const Record& record, std::string& packed, uint64_t& events);
   void hand_out_gap(std::string_view reason, const Out& out, std::string& packed);
+  uint32_t handed_chain() const { return out_.empty() ? entry_.chain : out_.back().chain; }
   bool pass_unreadable();
   const Record* peek(uint64_t position) const;
   uint64_t behind_gaps(uint64_t position) const;

@@ -217,10 +217,13 @@ port::Content LogSource::compare(StreamId stream, uint64_t end, uint32_t fingerp
   if (stream != stream_.id()) return port::Content::unknown;
   in_doubt_ = 0;
   if (end <= queue_.settled()) return port::Content::unknown;
-  const port::Content content = compare_record(log_, end, fingerprint);
+  const CursorEntry cursor = queue_.entry();
+  const bool chained = options_.chains() && cursor.drops.empty() && cursor.late.empty();
+  const port::Content content = compare_record(
+      log_, end, fingerprint, chained ? std::optional(ChainAt{cursor.settled, cursor.chain}) : std::nullopt);
   if (content != port::Content::cut_off) return content;
   const uint64_t before_filler = events_before(log_, end - 1);
-  in_doubt_ = before_filler - std::min(before_filler, queue_.entry().events);
+  in_doubt_ = before_filler - std::min(before_filler, cursor.events);
   return in_doubt_ > 0 ? content : port::Content::unknown;
 }
 

@@ -8,13 +8,33 @@
 #include "store/spool/reserved_sequences.h"
 
 namespace ph::spool {
+namespace {
 
-uint32_t fingerprint_of(ByteView block, uint64_t events_before) {
-  constexpr size_t kHashedMax = 4096;  // includes the id and the time of the events
-  return std::max(crc32c(block.substr(0, kHashedMax), static_cast<uint32_t>(events_before)), 1U);
+constexpr size_t kHashedMax = 4096;  // includes the id and the time of the events
+// A fingerprint has the chain only in these bits. The others still tell records apart where the chain is unknown.
+constexpr uint32_t kChainBits = 0xFFFF0000;
+
+/// Returns nullopt if a record cannot be read any more.
+std::optional<uint32_t> chain_until(SegmentLog& log, ChainAt at, uint64_t end) {
+  for (const auto cursor = log.read_from(at.position); at.position < end;) {
+    const auto record = cursor->next();
+    if (!record || !*record || disposition_of(**record) != Disposition::deliver) return std::nullopt;
+    at = {(*record)->sequence + 1, chain_after(at.chain, **record)};
+  }
+  return at.chain;
 }
 
-port::Content compare_record(SegmentLog& log, uint64_t end, uint32_t fingerprint) {
+}  // namespace
+
+uint32_t chain_after(uint32_t chain, const Record& record) {
+  return crc32c(record.block.view().substr(0, kHashedMax), chain);
+}
+
+uint32_t fingerprint_of(ByteView block, uint64_t events_before, uint32_t chain) {
+  return std::max(crc32c(block.substr(0, kHashedMax), static_cast<uint32_t>(events_before)) ^ (chain & kChainBits), 1U);
+}
+
+port::Content compare_record(SegmentLog& log, uint64_t end, uint32_t fingerprint, std::optional<ChainAt> from) {
   if (end > log.durable_end()) return port::Content::different;
   if (end <= log.first_sequence() || log.released(end - 1, end)) return port::Content::unknown;
   const auto cursor = log.read_from(end - 1);
@@ -23,9 +43,11 @@ port::Content compare_record(SegmentLog& log, uint64_t end, uint32_t fingerprint
   // Within a filler, the receiver may have events that a power cut has removed here. No event ever had its last
   // position, though. Another filler that ends there is that of a clone, and covers events that only this node has.
   if (is_filler(**record) && end <= (*record)->sequence) return port::Content::cut_off;
-  const bool same = fingerprint_of((*record)->block.view(), (*record)->events_before) == fingerprint;
-  // An equal record proves nothing about the earlier ones: a restored relay gets its events again, in another order.
-  return same ? port::Content::unknown : port::Content::different;
+  const uint32_t their_chain = fingerprint ^ fingerprint_of((*record)->block.view(), (*record)->events_before, 0);
+  if ((their_chain & ~kChainBits) != 0) return port::Content::different;
+  const auto own = from && their_chain != 0 ? chain_until(log, *from, end) : std::nullopt;
+  // Equal records need no answer: only the positions of this run prove that a clone has not sent them.
+  return own && (*own & kChainBits) != their_chain ? port::Content::different : port::Content::unknown;
 }
 
 uint64_t events_before(SegmentLog& log, uint64_t position) {
