@@ -83,7 +83,10 @@ class SenderCore final : public Sender {
   }
   void durable(SourceIndex source, StreamId stream, ReceiverIndex receiver, Instant now) override;
   void counted(SourceIndex source, StreamId stream, Instant now) override;
-  bool still_parked(StreamId stream, uint64_t from) override { return parking_.check_parked(stream, from); }
+  bool still_parked(StreamId stream, uint64_t from) override {
+    if (SenderQueue* s = state_.find(stream); s && s->recalled) schedule_.activate(*s);
+    return parking_.check_parked(stream, from);
+  }
   void taken_back(StreamId stream, uint64_t from, Instant now) override;
   void owned(SourceIndex source, StreamId stream, uint64_t first, uint64_t attempt, Instant now) override;
   void stored(SourceIndex source, StreamId stream, uint64_t settled, Instant now) override;
@@ -128,6 +131,7 @@ SourceIndex SenderCore::add_source(std::vector<SenderStream> streams, bool wants
   PH_ASSERT(!started_, "sources are added before start()");
   SourceIndex index = state_.sources.size();
   state_.sources.emplace_back().wants_far = wants_far;
+  state_.sources.back().highest.resize(state_.peers.size());
   if (index < state_.options.priorities.size()) state_.sources.back().priority = state_.options.priorities[index];
   for (const SenderStream& s : streams) open(state_, range_owners_, index, s).stored = true;
   return index;

@@ -1,6 +1,7 @@
 #include "core/link/sender_affinity.h"
 
 #include <algorithm>
+#include <tuple>
 #include <utility>
 
 #include "codec/event/block.h"
@@ -92,7 +93,7 @@ void SenderAffinity::sent(const OutboundBatch& b) {
   if (moved_.empty()) return;
   const SenderQueue& s = *b.stream;
   for_each_block(b.packed, b.first, b.last, [&](uint64_t, uint64_t, const Slice& block) {
-    const auto moved = moved_.find({s.source, order_key(block.view()).value_or(kMessagesKey)});
+    const auto moved = moved_.find(order_key(block.view()).value_or(kMessagesKey));
     if (moved == moved_.end()) return;
     moved->second.end = moved->second.stream == s.id ? std::max(moved->second.end, b.last) : b.last;
     moved->second.stream = s.id;
@@ -161,11 +162,12 @@ bool SenderAffinity::has_failed(SenderQueue& s, ReceiverIndex r, Duration away_m
 ReceiverIndex SenderAffinity::for_lines(const OutboundBatch& b, OrderKey key) {
   SenderQueue& s = *b.stream;
   const ReceiverIndex home = homes_->of(key);
+  follow_earlier_lines(s, key, home);
   ReceiverIndex r = home;
-  if (const auto found = moved_.find({s.source, key}); found != moved_.end()) {
+  if (const auto found = moved_.find(key); found != moved_.end()) {
     const Moved& moved = found->second;
     const bool may_return = state_.now >= moved.stays_until && accepts_now(state_, s, home);
-    if (may_return && has_arrived(moved)) {
+    if (may_return && has_arrived(moved) && !(moved.follows_earlier && earlier_.wait())) {
       moved_.erase(found);
       s.use[home].stuck_since.reset();
       return home;
@@ -178,10 +180,21 @@ ReceiverIndex SenderAffinity::for_lines(const OutboundBatch& b, OrderKey key) {
   const ReceiverIndex spare = owners_among(spares(s, r)).of(key);
   const bool refused = state_.peers[r].state == ReceiverState::ready;
   if (spare == home)
-    moved_.erase({s.source, key});
+    moved_.erase(key);
   else
-    moved_[{s.source, key}] = {.receiver = spare, .stays_until = refused ? state_.now + kStayAfterRefusal : state_.now};
+    moved_[key] = {.receiver = spare, .stays_until = refused ? state_.now + kStayAfterRefusal : state_.now};
   return spare;
+}
+
+/// Decides once for each key, when its home has answered or has failed.
+void SenderAffinity::follow_earlier_lines(const SenderQueue& s, OrderKey key, ReceiverIndex home) {
+  if (!earlier_.wait() || placed_.contains(key)) return;
+  const std::vector<bool> holders = earlier_.holders(s);
+  const SenderPeer& peer = state_.peers[home];
+  if (holders[home] && peer.state != ReceiverState::ready && peer.failures == 0) return;
+  placed_.insert(key);
+  if (!holders[home])
+    moved_.try_emplace(key, Moved{.receiver = owners_among(holders).of(key), .follows_earlier = true});
 }
 
 /// Returns true if no later line can overtake those that the present receiver has got.
@@ -220,22 +233,24 @@ ReceiverIndex SenderAffinity::choose(const SenderQueue& s, const std::vector<boo
   return latest_;
 }
 
-/// Continues at the receiver that has the stream's latest events from an earlier run, because it may not have passed
-/// them on. Waits for all first attempts to connect; otherwise every sender would choose its nearest receiver.
+/// Continues at the receiver that has the source's latest events from an earlier run, also under a former id of the
+/// stream, because it may not have passed them on. A new route continues where other events wait. Waits for all first
+/// attempts to connect; otherwise every sender would choose its nearest receiver.
 void SenderAffinity::choose_first(const SenderQueue& s, Choice& choice) {
-  std::vector<bool> among(state_.peers.size());
-  uint64_t highest = 0;
   bool opening = false;
-  for (size_t r = 0; r < among.size(); ++r) {
-    const SenderPeer& peer = state_.peers[r];
-    among[r] = peer.state == ReceiverState::ready;
-    if (among[r]) highest = std::max(highest, s.use[r].highest);
-    opening = opening || (!among[r] && peer.failures == 0);
-  }
+  for (size_t r = 0; r < state_.peers.size(); ++r)
+    if (const SenderPeer& peer = state_.peers[r]; peer.state != ReceiverState::ready)
+      opening = opening || peer.failures == 0 || s.use[r].unasked;
   if (!state_.any_ready()) return;
   if (!choice.waits_since) choice.waits_since = state_.now;
   if (opening && !has_come(*choice.waits_since + kConnectionsOpen)) return;
-  for (size_t r = 0; r < among.size(); ++r) among[r] = among[r] && s.use[r].highest == highest;
+  const std::vector<bool> holders = earlier_.holders(s);
+  std::vector<std::tuple<bool, uint64_t, bool>> ranks;
+  for (size_t r = 0; r < state_.peers.size(); ++r)
+    ranks.emplace_back(state_.peers[r].state == ReceiverState::ready, state_.sources[s.source].highest[r], holders[r]);
+  const auto best = std::ranges::max(ranks);
+  std::vector<bool> among;
+  for (const auto& rank : ranks) among.push_back(rank == best);
   choice.receiver = choose(s, among);
 }
 

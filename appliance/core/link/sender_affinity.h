@@ -9,10 +9,11 @@
 
 #include <map>
 #include <optional>
-#include <utility>
+#include <set>
 #include <vector>
 
 #include "core/link/order_key.h"
+#include "core/link/sender_earlier.h"
 #include "core/link/sender_pace.h"
 #include "core/link/sender_state.h"
 
@@ -48,12 +49,14 @@ class SenderAffinity {
   struct Moved {
     ReceiverIndex receiver = kNoReceiver;
     Instant stays_until{};
-    StreamId stream{};  // of the latest batch that `receiver` has got,
-    uint64_t end = 0;   // and its end
+    bool follows_earlier = false;  // it also waits for the lines of earlier runs
+    StreamId stream{};             // of the latest batch that `receiver` has got,
+    uint64_t end = 0;              // and its end
   };
 
   ReceiverIndex for_messages(SenderQueue& s);
   ReceiverIndex for_lines(const OutboundBatch& b, OrderKey key);
+  void follow_earlier_lines(const SenderQueue& s, OrderKey key, ReceiverIndex home);
   void choose_first(const SenderQueue& s, Choice& choice);
   ReceiverIndex choose(const SenderQueue& s, const std::vector<bool>& among);
   const Owners& owners_among(const std::vector<bool>& among);
@@ -67,9 +70,11 @@ class SenderAffinity {
   std::optional<Owners> homes_;         // only with several connections
   std::optional<Owners> spare_owners_;  // among `spare_connections_`
   std::vector<bool> spare_connections_;
-  std::map<StreamId, Choice> choices_;                       // of the open streams that have had messages
-  ReceiverIndex latest_ = kNoReceiver;                       // chosen for the messages of any stream
-  std::map<std::pair<SourceIndex, OrderKey>, Moved> moved_;  // at most kPartitions for each source
+  std::map<StreamId, Choice> choices_;  // of the open streams that have had messages
+  ReceiverIndex latest_ = kNoReceiver;  // chosen for the messages of any stream
+  std::map<OrderKey, Moved> moved_;     // at most kPartitions
+  EarlierLines earlier_{state_};
+  std::set<OrderKey> placed_;  // by follow_earlier_lines()
   std::map<SourceIndex, Instant> paused_at_;
   Instant due_ = Instant::max();
 };

@@ -36,6 +36,14 @@ void SenderParking::look_at_all_parking() {
   for (StreamId id : held_streams_) look_at_parking(state_.streams.at(id));
 }
 
+void SenderParking::recall(SourceIndex source) {
+  for (auto& [id, s] : state_.streams) {
+    if (s.source != source || s.pending.empty() || s.parked_from || s.taken_back) continue;
+    park(s);
+    s.recalled = s.parked_from.has_value();
+  }
+}
+
 void SenderParking::count_parked() {
   for (StreamId id : std::exchange(changed_, {})) {
     SenderQueue* s = state_.find(id);
@@ -48,13 +56,14 @@ void SenderParking::count_parked() {
     s->parked = parked;
     if (held)
       park(*s);
-    else if (s->parked_from || s->taken_back)
+    else if (!s->recalled && (s->parked_from || s->taken_back))
       release(*s);
   }
 }
 
 bool SenderParking::check_parked(StreamId stream, uint64_t from) {
   SenderQueue* s = state_.find(stream);
+  if (s && std::exchange(s->recalled, false)) look_at_parking(*s);
   if (!s || s->parked_from != from) return false;  // released in the meantime, or offered with another beginning
   const auto begin = s->batches.lower_bound(from);
   const bool at_batch = begin == s->batches.end() ? s->next == from : begin->first == from;

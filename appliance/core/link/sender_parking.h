@@ -26,6 +26,9 @@ class SenderParking {
   void look_at_parking(SenderQueue& s);
   /// Queues all held streams, because a receiver was connected or lost.
   void look_at_all_parking();
+  /// Offers a source to take back all batches that have not left. One of its streams is renewed, and will be read
+  /// again. The waiting lines of the younger files of that log would otherwise leave before it.
+  void recall(SourceIndex source);
   void count_parked();
   bool check_parked(StreamId stream, uint64_t from);
 

@@ -112,8 +112,9 @@ void SenderConnections::on_resumed(ReceiverIndex r, const Resumed& resumed) {
   peer.ready_since = state_.now;
   peer.retry_delay = state_.options.probe_min;
   if (state_.options.strict) range_owners_.publish_owned(r);
+  for (const SourceIndex source : std::exchange(to_recall_, {})) parking_.recall(source);
   parking_.look_at_all_parking();
-  if (partitions_.watch_presence()) schedule_.activate_all();
+  partitions_.watch_presence();
   schedule_.activate_all();
 }
 
@@ -125,6 +126,8 @@ bool SenderConnections::resume_stream(ReceiverIndex r, SenderQueue& s, const Res
   if (!std::all_of(reported.accepted.begin(), reported.accepted.end(), known) ||
       !std::all_of(reported.rejects.begin(), reported.rejects.end(), known))
     return false;
+  uint64_t& highest = state_.sources[s.source].highest[r];
+  highest = std::max(highest, reported.highest);
   uint64_t possible = std::max(std::min(s.assigned, use.assigned), s.settled);
   // Only a sender raises `settled`. Beyond the positions of earlier runs, that was a clone with events of its own.
   const bool cloned = use.sent_below > 0 && reported.settled > std::max(possible, use.known_below);
@@ -142,6 +145,7 @@ bool SenderConnections::resume_stream(ReceiverIndex r, SenderQueue& s, const Res
     state_.effects.emplace_back(effect::Renew{s.source, s.id});
     for (const Resumed::Staged& staged : reported.staged) range_owners_.discard(r, s.id, staged.attempt);
     renewed_.insert(s.id);
+    to_recall_.insert(s.source);
     window_.forget_batches(s);
     // Settled events may not be at the end of their path yet. That is reported only under the old id.
     bool far_to_come = state_.sources[s.source].wants_far && s.far < s.settled;
@@ -163,6 +167,7 @@ bool SenderConnections::resume_stream(ReceiverIndex r, SenderQueue& s, const Res
     s.far_ranges.unreported.add(span.first, std::min(span.last, below));
   }
   use.far_owed_from = reported.far_owed_from;
+  use.owes_far = !reported.owed.empty();
   use.highest = reported.highest;
   if (const uint64_t owed_from = far_owed_from(s); owed_from > s.far) s.far_ranges.acked.add(s.far, owed_from);
   resolve(r, s);

@@ -76,6 +76,7 @@ class SenderConnections {
   SenderSchedule& schedule_;
   SenderWindow& window_;
   std::set<StreamId> renewed_;
+  std::set<SourceIndex> to_recall_;  // when a receiver is ready
   std::vector<Timing> timing_ = std::vector<Timing>(state_.peers.size());
 };
 

@@ -8,6 +8,7 @@
 //   sender_window.h    SenderWindow       batches: offered, covered, cut, acknowledged, settled
 //   sender_pace.h      SenderFlow         amounts: room, credit, length of batches, rate, compression
 //   sender_order.h     SenderOrder        the order of a key across streams
+//   sender_earlier.h   EarlierLines       the receivers that still have events of an earlier run
 //   sender_affinity.h  SenderAffinity     the one connection of each key
 //   sender_balance.h   SenderDispatch     chooses the receiver of each pending batch, and sends it
 //   sender_resume.h    SenderConnections  connecting, RESUME, timeouts, lost and resolved batches
@@ -98,6 +99,7 @@ struct ReceiverProgress {
   uint64_t known_below = 0;            // end of the positions in its RESUMED
   uint64_t settled_earlier = 0;        // by the earlier runs, if they used this receiver
   uint64_t far_owed_from = 0;          // of its RESUMED
+  bool owes_far = false;               // by its RESUMED
   uint64_t highest = 0;                // of its RESUMED
   uint32_t vain_holds = 0;             // HOLDs since it last took events of the stream
   bool probing = false;                // a probe has no response yet
@@ -170,6 +172,7 @@ struct SenderQueue {  // Large class: the record of a stream
   bool stretched = false;               // counted in its source's `stretched`
   bool taken_back = false;              // its source waits for Released
   std::optional<uint64_t> parked_from;  // as reported to the source
+  bool recalled = false;                // sends nothing until its source has been offered to take it back
   bool parking = false;                 // waits for SenderParking::count_parked()
   Turns::Place turn{*this};
   bool stretches() const { return batches.size() >= kSpanMax; }
@@ -232,7 +235,8 @@ struct SenderSource {
   size_t lead = 0;  // bytes offered while the other sources had no room, less those of lower priorities sent since
   size_t parked = 0;
   uint64_t stretched = 0;
-  bool starving = true;  // room() was 0 at the last check
+  std::vector<uint64_t> highest;  // by receiver: in its RESUMED of any stream. Those of a spool share their positions
+  bool starving = true;           // room() was 0 at the last check
 };
 
 /// The records that all parts of a sender share.

@@ -602,6 +602,8 @@ void Upstream::apply(link::SenderEffect& effect) {
   } else if (auto* p = std::get_if<fx::Parked>(&effect)) {
     if (sender_->still_parked(p->stream, p->from) && sources_[p->source]->take_back(p->stream, p->from))
       sender_->taken_back(p->stream, p->from, loop_.now());
+    else
+      soon();  // the stream may have waited for this answer
   } else if (auto* b = std::get_if<fx::Released>(&effect)) {
     sources_[b->source]->resume(b->stream);
   } else if (std::holds_alternative<fx::CapacityAvailable>(effect)) {
