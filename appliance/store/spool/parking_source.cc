@@ -16,7 +16,7 @@ constexpr Duration kCatchUpEvery = 10s;
 }  // namespace
 
 ParkingSource::ParkingSource(LogSourceOptions options, ParkingContext context)
-    : order([this] { queues_.wake_output(); }),
+    : order(*this, [this] { queues_.wake_output(); }),
       first_awaited_(options.first_awaited),
       keeps_spares_(options.keeps_spares()),
       queues_(std::move(options), std::move(context)),
@@ -43,9 +43,8 @@ std::vector<port::OpenStream> ParkingSource::open_streams() {
 port::Pulled ParkingSource::next(size_t bytes_max) {
   const auto next_of_main = [this](size_t bytes) -> port::Pulled {
     if (order.waits() || queues_.congested() || catching_up_->pending()) return port::NotReady{};
-    port::Pulled pulled = main().next(bytes);
-    if (std::holds_alternative<port::Empty>(pulled)) order.drained();
-    return pulled;
+    check_drained();
+    return main().next(bytes);
   };
   parked_turn_ = !parked_turn_;
   port::Pulled first = parked_turn_ ? next_parked(bytes_max) : next_of_main(bytes_max);
@@ -55,11 +54,16 @@ port::Pulled ParkingSource::next(size_t bytes_max) {
   return second;
 }
 
+/// Events that are only handed out may still be repeated, after those of the later queue.
+void ParkingSource::check_drained() {
+  if (order.precedes()) order.advanced(main().counters().queued == 0);
+}
+
 port::Pulled ParkingSource::next_parked(size_t bytes_max) {
   auto& all = queues_.all();
   bool waits = false;
   for (auto queue = all.begin(); queue != all.end(); ++queue) {
-    if (!queue->source || queue->paused) continue;
+    if (!queue->source || queue->paused || order.parked_before(queue->entry.destination)) continue;
     port::Pulled pulled = queue->source->next(bytes_max);
     waits = waits || std::holds_alternative<port::NotReady>(pulled);
     if (!std::holds_alternative<port::Batch>(pulled)) continue;
@@ -79,8 +83,12 @@ void ParkingSource::answered(const std::string& receiver) {
 void ParkingSource::advanced(StreamId stream, uint64_t settled, uint64_t events, uint64_t duplicates) {
   if (duplicates > 0 && of(stream).has(stream)) queues_.count_duplicates(duplicates);
   const auto* const queue = queues_.of_stream(stream);
-  if (!queue) return queues_.advance_main(stream, settled, 0);
+  if (!queue) {
+    queues_.advance_main(stream, settled, 0);
+    return check_drained();
+  }
   of(stream).advanced(stream, settled, events, 0);
+  check_drained();
   const Instant now = queues_.context().loop.now();
   if (queue->empty()) {
     catching_up_->start(kCatchUpFor, [this] { queues_.wake_output(); });
@@ -115,6 +123,7 @@ void ParkingSource::resume(StreamId stream) {
 }
 
 std::optional<port::ParkedQueue> ParkingSource::parked(const std::string& destination) const {
+  if (const auto earlier = order.parked_before(destination)) return earlier;
   const auto* const queue = queues_.of_destination(destination);
   // Not before it is durable: events that have bypassed the queue would be parked after a crash, and sent twice.
   if (!queue || queue->drained()) return std::nullopt;

@@ -27,7 +27,9 @@ class ParkingSource final : public port::EventSource {
   void advanced(StreamId stream, uint64_t settled, uint64_t events, uint64_t duplicates) override;
   void persist_now(port::Task durable) override { queues_.persist(std::move(durable), false); }
   port::WriteBatch advance_entries(StreamId stream, uint64_t settled, uint64_t events) override {
-    return of(stream).advance_entries(stream, settled, events);
+    port::WriteBatch entries = of(stream).advance_entries(stream, settled, events);
+    check_drained();
+    return entries;
   }
   bool syncs_before_release() const override { return true; }
   void far_advanced(StreamId stream, uint64_t far) override;
@@ -78,6 +80,7 @@ class ParkingSource final : public port::EventSource {
  private:
   ParkingSource(LogSourceOptions options, ParkingContext context);
   LogSource& of(StreamId stream);
+  void check_drained();
   port::Pulled next_parked(size_t bytes_max);
 
   const std::function<uint64_t(uint64_t)> first_awaited_;
