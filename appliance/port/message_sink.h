@@ -32,6 +32,8 @@ struct Message {
     // The tap alone uses the value: it sets it when it refuses a message, and then refuses all further ones that share
     // it. They would otherwise overtake the message that their publisher has to repeat. May be null.
     std::shared_ptr<bool> refused{};
+    // The tap alone uses the value: the publisher's latest message that waits for the end of its path. May be null.
+    std::shared_ptr<std::weak_ptr<void>> latest_far{};
     Duration sync_wait{};  // so long may the result wait for a sync that other messages share
     // Runs on the tap's loop if the result has to wait. The message is then written, and can no longer be refused.
     std::function<void()> written{};

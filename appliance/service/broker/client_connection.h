@@ -30,7 +30,8 @@ struct Unseen {
   bool waits = false;                 // reading from the client is paused until the barrier is reached
   bool preloads = false;              // or until other nodes have the payload of its large message (publish_handler.h)
   std::shared_ptr<bool> tap_refused;  // `refused` of port::Message, for version 3
-  std::unique_ptr<session::PublisherPace> pace;  // from its first message with QoS 1 that waits for the disk
+  std::shared_ptr<std::weak_ptr<void>> latest_far;  // of port::Message
+  std::unique_ptr<session::PublisherPace> pace;     // from its first message with QoS 1 that waits for the disk
 };
 
 class ClientConnection final : public port::ConnectionHandler, public session::ChannelHost {

@@ -226,6 +226,8 @@ void PublishHandler::tap(ClientConnection& connection, uint16_t packet_id, const
     if (!connection.unseen.tap_refused) connection.unseen.tap_refused = std::make_shared<bool>(false);
     event.publisher.refused = connection.unseen.tap_refused;
   }
+  if (!connection.unseen.latest_far) connection.unseen.latest_far = std::make_shared<std::weak_ptr<void>>();
+  event.publisher.latest_far = connection.unseen.latest_far;
   if (stored) {
     with = context_.durable->recording(uid, packet_id, *message);
     event.far_key = session::keys::far(uid, packet_id);

@@ -42,9 +42,15 @@ Tap::~Tap() {
   *alive_ = false;
 }
 
-void Tap::Waiting::part_done(const Result<>& part) {
+std::optional<Instant> Tap::Waiting::part_done(const Result<>& part) {
   if (!part) outcome = part;
-  if (--parts == 0) done(outcome);
+  std::optional<Instant> earliest;
+  for (std::shared_ptr<Waiting> one = shared_from_this(); one && --one->parts == 0;
+       one = std::exchange(one->next, {})) {
+    one->done(one->outcome);
+    if (!earliest) earliest = one->retained_at;
+  }
+  return earliest;
 }
 
 bool Tap::filter(size_t route, Unmasked& message, event::Block& block, EntryFilters::Dropped& dropped) const {
@@ -141,6 +147,11 @@ void Tap::take(port::Message message, port::WriteBatch with, std::move_only_func
     far_[route.name].emplace(sequence, waiting);
     far.emplace_back(&route.name, sequence);
   }
+  // Far acknowledgements come in any order, as when a relay has lost a message. Subscribers here need the publisher's.
+  if (const auto& latest = message.publisher.latest_far; latest && !far.empty()) {
+    const auto earlier = std::static_pointer_cast<Waiting>(std::exchange(*latest, waiting).lock());
+    if (earlier && earlier->parts > 0) ++(earlier->next = waiting)->parts;
+  }
   if (!far.empty() && !far_key.empty()) with.put(far_key, encode(far));
   const size_t bytes =
       matching.size() * (kMessageCost + block.topic.size() + block.properties.size() + message.payload.size());
@@ -159,8 +170,10 @@ void Tap::take(port::Message message, port::WriteBatch with, std::move_only_func
     ++(outcome ? counters_.events : counters_.refused);
     if (!outcome)
       for (const auto& [route, sequence] : far) forget_far(*route, sequence, waiting, outcome);
-    if (!outcome || !copied) return waiting->part_done(outcome);
-    committer_.copies().wait([waiting] { waiting->part_done({}); });
+    if (!outcome || !copied)
+      waiting->part_done(outcome);
+    else
+      committer_.copies().wait([waiting] { waiting->part_done({}); });
   };
   if (block.qos == 1)
     return committer_.request_shared(std::move(needs), std::move(with), std::move(committed), std::move(sharing));
@@ -278,8 +291,7 @@ void Tap::far_reached(const std::string& route, link::Range records) {
        next = waiting.lower_bound(records.first)) {
     auto who = next->second;
     waiting.erase(next);
-    who->part_done({});
-    if (who->parts == 0 && who->retained_at) on_far_value({loop_.now() - *who->retained_at});
+    if (const auto retained_at = who->part_done({})) on_far_value({loop_.now() - *retained_at});
   }
 }
 

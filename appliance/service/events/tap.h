@@ -92,12 +92,14 @@ class Tap {
   std::function<void(Age)> on_far_value = [](Age) {};
 
   /// A publish that waits for its routes.
-  struct Waiting {
+  struct Waiting : std::enable_shared_from_this<Waiting> {
     std::move_only_function<void(Result<>)> done;
     size_t parts = 0;
     Result<> outcome;
     std::optional<Instant> retained_at;  // when a retained message was taken
-    void part_done(const Result<>& part);
+    std::shared_ptr<Waiting> next;       // of the same publisher; this one is a part of it
+    /// Returns the earliest `retained_at` of the publishes that have ended.
+    std::optional<Instant> part_done(const Result<>& part);
   };
   /// By route and sequence: the publishes that wait for the end of the path.
   using FarWaits = std::map<std::string, std::multimap<uint64_t, std::shared_ptr<Waiting>>>;
