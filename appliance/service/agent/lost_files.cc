@@ -229,7 +229,7 @@ bool LostFiles::resume_in(Generation& g, const Archive& archive, bool is_gone) {
   note_examined(archive, true);
   store_time();  // a reload keeps the open archive without examining it, and must not take it for a new one
   if (const auto displaced = displaced_.find(log_of(g)); displaced != displaced_.end() && displaced->second == g.id)
-    compressed_in_stop_[displaced->first] = archive.stat.birth_ns;
+    compressed_in_stop_[displaced->first] = {archive.stat.birth_ns, rotated(archive.plain_name).number};
   g.prefix = Prefix::of(file->prefix());
   adopt(g, file, stat);
   return true;
@@ -341,17 +341,20 @@ void LostFiles::examine_noticed() {
 /// The first scan would find these archives too, but their lines are older than those of the files that it finds.
 ///
 /// After the clock was set back, an archive of the stop can be older than the stored time. But the file that was
-/// current before the stop was compressed by the same clock, and all that followed it are new.
+/// current before the stop was compressed by the same clock, and all that followed it are new. An earlier rotation
+/// has a higher number, also if it was compressed later.
 void LostFiles::examine_made_in_stop() {
-  const auto follows_current = [this](const LogName& log, const port::FileStat& stat) {
-    const auto current = compressed_in_stop_.find(log);
-    return current != compressed_in_stop_.end() && current->second != 0 && stat.birth_ns > current->second &&
-           stat.birth_ns < started_ns_;
+  const auto follows_current = [this](const LogName& log, const Archive& archive) {
+    const auto found = compressed_in_stop_.find(log);
+    if (found == compressed_in_stop_.end()) return false;
+    const auto [birth_ns, number] = found->second;
+    return birth_ns != 0 && archive.stat.birth_ns > birth_ns && archive.stat.birth_ns < started_ns_ &&
+           rotated(archive.plain_name).number <= number;
   };
   std::vector<Archive> archives;
   const auto add = [&](const LogName& log, const std::string& directory) {
     for (Archive& archive : index_.of(log, directory, false))
-      if (is_new(directory, archive.stat) || follows_current(log, archive.stat)) archives.push_back(std::move(archive));
+      if (is_new(directory, archive.stat) || follows_current(log, archive)) archives.push_back(std::move(archive));
   };
   std::map<std::string, std::vector<std::string>> entered;  // below the directory of a log
   for (const LogName& log : displaced_ | std::views::keys) {

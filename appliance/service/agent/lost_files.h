@@ -117,9 +117,9 @@ class LostFiles {
   std::set<std::pair<std::string, std::string>> noticed_;  // directory and name
   std::map<uint64_t, bool> examined_;                      // by a hash of an archive's state; true: it has a generation
   std::map<LogName, StreamId> displaced_;                  // current files that the start has not found in their place
-  std::map<LogName, int64_t> compressed_in_stop_;          // for those in an archive: its time of birth
-  std::set<std::optional<size_t>> read_before_;            // trees with stored generations; nullopt: agent.dir
-  std::map<std::string, AgentAlarm> missed_;               // by path
+  std::map<LogName, std::pair<int64_t, uint64_t>> compressed_in_stop_;  // their archives: birth, rotation number
+  std::set<std::optional<size_t>> read_before_;  // trees with stored generations; nullopt: agent.dir
+  std::map<std::string, AgentAlarm> missed_;     // by path
   std::map<StreamId, Awaited> awaited_;
   std::set<std::pair<std::string, std::string>> unfinished_;  // as noticed_, for the next look
   std::map<std::pair<uint64_t, uint64_t>, CursorFingerprint>
