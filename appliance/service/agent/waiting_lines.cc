@@ -19,7 +19,9 @@ void add_cursor(WaitingLines::Sum& to, const Cursor& c) {
   const Generation& g = *c.generation;
   to.queued_bytes += c.read - c.settled;
   to.unread_bytes += std::max(c.end ? g.tail.copied.end() : g.size, c.read) - c.read;
-  const uint64_t readable = has_data(c) ? std::max(c.end.value_or(g.size), c.read) - c.read : 0;
+  uint64_t readable = has_data(c) ? std::max(c.end.value_or(g.size), c.read) - c.read : 0;
+  // After a start, no line of a file is read or in flight until the scan has reached it. They wait all the same.
+  if (!c.end && !g.seen.verified && c.handed.empty()) readable = std::max(g.size, c.read) - c.settled;
   if (c.queued_events + readable > 0) {
     auto& [events, bytes] = to.by_category[g.category];
     events += c.queued_events;
