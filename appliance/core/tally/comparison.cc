@@ -168,7 +168,7 @@ class Comparison {
     if (!passed) return;
     const Ahead overtaking = ahead(*passed);
     if (overtaking.bounded && !overtaking.close) record_surplus(*passed, overtaking);
-    if (overtaking.bounded) use_upper_bound(*passed, overtaking.most);
+    if (overtaking.bounded) use_upper_bound(*passed, overtaking);
     // The upper bound falls when the recent arrivals are forgotten, also without a further tally.
     if (overtaking.close || overtaking.most > overtaking.least) row_.provisional = true;
     use_lower_bound(*passed, overtaking);
@@ -256,25 +256,32 @@ class Comparison {
     const uint64_t more = excess(surplus, finding_.surplus + doubt_.surplus);
     const bool proven = overtaking.by_position && passed.sent >= finding_.sent_in_run && (ends || !broken);
     doubt_.surplus += more;
-    if (ends ? doubt_.surplus > 0 : more > 0 && !proven && !broken) doubt_.closed_ms = passed.made_ms;
+    if (ends ? doubt_.surplus > 0 || outnumbered() : more > 0 && !proven && !broken) doubt_.closed_ms = passed.made_ms;
     if (ends) doubt_.broken_ms = 0;
     if (proven) prove_surplus(surplus);
   }
 
+  /// The events of a clone can take the place of those that a relay has dropped, so the arrivals alone would agree.
+  bool outnumbered() const {
+    uint64_t drops = 0;
+    for (const Coverage::Step& step : coverage_.steps) drops += sum(step.hop->drops);
+    return drops > 0 && stored_ + drops > taken_of(latest_) + finding_.surplus;
+  }
+
   /// Corrects the finding by events that have arrived after all.
-  void use_upper_bound(const Watermark& passed, uint64_t ahead_most) {
-    const uint64_t expected = counted_most(passed, ahead_most) + finding_.surplus + doubt_.surplus;
+  void use_upper_bound(const Watermark& passed, const Ahead& overtaking) {
+    const uint64_t expected = counted_most(passed, overtaking.most) + finding_.surplus + doubt_.surplus;
     const uint64_t absent = excess(expected, stored_);
     // After a change of addresses, up to 100 events may have gone elsewhere, but only 40 have. The other 60 would
     // excuse later losses. So when all of them are behind the watermark, the allowance shrinks to the events that are
-    // absent.
-    if (passed.whole_before_ms > coverage_.bounds.newest_ms)
+    // absent. It never grows again, so no new event may pass for an earlier one.
+    if (!overtaking.close && passed.whole_before_ms > coverage_.bounds.newest_ms)
       finding_.bounds_used = std::min(finding_.bounds_used, absent);
     // The same for 200 duplicates that a node has removed: they explain an absence only if the origin counts both
     // copies.
-    if (passed.whole_before_ms > merged_ms_)
+    if (!overtaking.close && passed.whole_before_ms > merged_ms_)
       finding_.merged_closed = std::max(finding_.merged_closed, excess(merged_, absent));
-    const bool at_rest = doubt_.broken_ms == 0 && ahead_most == 0;  // otherwise later events are among the drops
+    const bool at_rest = doubt_.broken_ms == 0 && overtaking.most == 0;  // otherwise later events are among the drops
     const uint64_t missing_most = excess(absent, at_rest ? dropped_ + forgotten_ : 0);
     finding_.missing = std::min(finding_.missing, missing_most);
     finding_.resolved = std::min(finding_.resolved, missing_most);
@@ -291,7 +298,8 @@ class Comparison {
     const uint64_t missing = excess(expected, explained);
     // If the counts confirm the times, the events without a position need no clock any more.
     const bool timed = overtaking.bounded && overtaking.most == overtaking.least && forgotten_most_ == 0;
-    if ((timed && explained + finding_.missing <= expected) || pauses(passed)) row_.agreed = passed.sent;
+    if ((timed && explained + finding_.missing <= expected) || pauses(passed))
+      row_.agreed[finding_.upstream] = passed.sent;
     doubt_.absent =
         std::max(doubt_.absent, excess(expected + doubt_.surplus, explained + std::max(missing, finding_.missing)));
     if (missing <= finding_.missing) finding_.suspected_ms = 0;
@@ -397,7 +405,7 @@ class Comparison {
     row_.arrived += circumstances_.adopted_arrived ? row_.adopted : 0;
     add(circumstances_.adopted_arrived ? 0 : row_.adopted, kAdopted);
     const uint64_t inherited = add(take_from(bounded, inherited_), kInherited);
-    add(take_from(bounded, bounds.uncounted), "a node had no room to count them");
+    add(take_from(bounded, bounds.uncounted), "a node could not count them");
     add(bounded, coverage_.untraced);
     const uint64_t forgotten =
         add(take_from(rest, forgotten_), "this node has acknowledged events, but has no record of their delivery");
@@ -460,7 +468,7 @@ class Comparison {
     if (row_.missing > 0) return set(State::missing, {});
     if (row_.unknown > 0 || (circumstances_.origin_replaced && row_.unread_bytes > 0)) return set(State::unknown, {});
     if (coverage_.shared) return set(State::unknown, coverage_.gap);
-    if (doubt_.broken_ms != 0 && doubt_.surplus + untallied > 0)
+    if (doubt_.broken_ms != 0 && (doubt_.surplus + untallied > 0 || outnumbered()))
       return set(State::unknown, "the counts of the origin do not continue: it was restored or cloned");
     uint64_t age_ms = UINT64_MAX;
     std::string silent = row_.origin;
@@ -483,7 +491,8 @@ class Comparison {
   /// Returns true if the latest count has all arrivals. One that overtakes it would stand in for a lost event.
   bool is_counted(const View& view) const {
     return view.stored == 0 || std::ranges::any_of(view.tallies, [&](const Received& path) {
-             return path.tally.passed.sent >= latest_.hops.front().sent &&
+             return path.tally.hops.front().upstream == finding_.upstream &&
+                    path.tally.passed.sent >= latest_.hops.front().sent &&
                     (view.quiet || (path.ahead.bounded && path.ahead.most == 0));
            });
   }
@@ -542,24 +551,34 @@ Row without_tally(std::span<const View* const> views) {
 Row compare(std::span<const View* const> views, std::vector<Finding>& findings, const Circumstances& circumstances) {
   PH_ASSERT(!views.empty(), "a flow is known from a view");
   std::set<uint64_t> upstreams;
+  uint64_t active_ms = 0;
   for (const View* view : views)
-    for (const Received& received : view->tallies) upstreams.insert(received.tally.hops.front().upstream);
+    for (const Received& received : view->tallies) {
+      upstreams.insert(received.tally.hops.front().upstream);
+      active_ms = std::max(active_ms, received.tally.active_ms);
+    }
   std::erase_if(findings, [&](const Finding& f) { return !upstreams.contains(f.upstream); });
   Row best = without_tally(views);
-  std::optional<std::tuple<uint64_t, uint64_t, bool, uint64_t>> best_rank;
+  std::optional<std::tuple<uint64_t, uint64_t, bool, bool, uint64_t>> best_rank;
   bool provisional = false;
+  std::map<uint64_t, uint64_t> agreed;
   for (const uint64_t upstream : upstreams) {
     auto finding = std::ranges::find(findings, upstream, &Finding::upstream);
     if (finding == findings.end()) finding = findings.insert(finding, {.upstream = upstream});
     const Coverage coverage = cover(views, upstream);
     Row row = Comparison(coverage, *finding, circumstances).run();
     provisional = provisional || row.provisional;
-    const std::tuple rank(row.missing, row.unconfirmed, coverage.has(*views.front()), coverage.latest->active_ms);
+    agreed.merge(row.agreed);
+    // If two upstreams lead here, one answer is enough.
+    const bool answers = row.state != State::unknown && coverage.latest->active_ms + kLastingMs >= active_ms;
+    const std::tuple rank(row.missing, row.unconfirmed, coverage.has(*views.front()), answers,
+                          coverage.latest->active_ms);
     if (best_rank && rank <= *best_rank) continue;
     best_rank = rank;
     best = std::move(row);
   }
   best.provisional = provisional;
+  best.agreed = std::move(agreed);
   return best;
 }
 

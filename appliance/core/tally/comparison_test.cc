@@ -232,7 +232,7 @@ TEST_F(FindingRules, lets_a_pause_prove_a_surplus_whatever_the_clocks_say) {
   row_of({paused});
   EXPECT_EQ(findings.at(0).surplus, 0U);
   paused.quiet = true;
-  EXPECT_EQ(row_of({paused}).agreed, 100U);
+  EXPECT_EQ(row_of({paused}).agreed.begin()->second, 100U);
   EXPECT_EQ(row_of({direct(200, 219)}).missing, 1U);
 }
 

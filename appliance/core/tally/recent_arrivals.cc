@@ -39,6 +39,7 @@ Ahead RecentArrivals::ahead_of(const Watermark& watermark) {
   const uint64_t unplaced_ms = watermark.sent >= counted_at_ ? uncounted_ms_ : skipped_ms_;
   const uint64_t whole_before_ms = std::min(watermark.whole_before_ms, watermark.made_ms);
   Ahead out{.bounded = unplaced_ms < whole_before_ms, .by_position = unplaced_ms == 0};
+  out.close = out.bounded && unplaced_ms != 0 && unplaced_ms + kNoticeMs > watermark.made_ms;
   for (Run& run : runs_) {
     const auto head = std::ranges::find(watermark.heads, run.stream, &Head::stream);
     if (head == watermark.heads.end()) {

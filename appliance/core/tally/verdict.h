@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -65,8 +66,8 @@ struct Row : Numbers {
   uint64_t until_ms = 0;  // the events before this time are complete
   uint64_t heard_ms = 0;
   // For the auditor:
-  std::optional<uint64_t> agreed;  // the watermark with this count has all arrivals, but those beyond its heads
-  bool provisional = false;        // time alone can change the row
+  std::map<uint64_t, uint64_t> agreed;  // by upstream: the count of a watermark with all arrivals before its heads
+  bool provisional = false;             // time alone can change the row
 
   /// Returns true if this row is a better reason for a look at its origin.
   bool is_worse(const Row& other) const { return std::pair(state, intact) < std::pair(other.state, other.intact); }

@@ -9,6 +9,7 @@
 namespace ph::tally {
 namespace {
 
+constexpr size_t kUpstreamsMax = 32;  // of one flow, as many as it can have paths
 constexpr size_t kCategoriesShown = 3;
 constexpr std::string_view kFurtherOrigins = "further origins";
 
@@ -70,10 +71,21 @@ Auditor::Arrivals& Auditor::arrivals_of(const Entry& entry) {
   const auto [at, is_new] = arrivals_.try_emplace(&entry);
   if (is_new) {
     at->second.ends_here = !targets_of_(category_of(entry.flow->flow)).here.empty();
-    at->second.recent.skip(entry.newest_ms);
+    at->second.recent[0].skip(entry.newest_ms);
     at->second.last_at = loop_.now();
   }
   return at->second;
+}
+
+RecentArrivals& Auditor::recent_of(const Entry& entry, const Tally& tally) {
+  auto& all = arrivals_of(entry).recent;
+  const uint64_t upstream = tally.hops.front().upstream;
+  if (!all.contains(upstream)) {
+    if (all.size() > kUpstreamsMax) all.clear();
+    all[upstream].skip(entry.newest_ms);
+    if (auto first = all.extract(0)) all[upstream] = std::move(first.mapped());
+  }
+  return all[upstream];
 }
 
 void Auditor::arrived(const event::Block& block, uint64_t events, port::TallySink::Arrival arrival) {
@@ -92,19 +104,23 @@ void Auditor::arrived(const event::Block& block, uint64_t events, port::TallySin
   if (arrival == Arrival::adopted || !arrivals.ends_here) return;
   books_.add_to_group(*entry, Count::stored, events);
   arrivals.last_at = loop_.now();
-  if (runs_ >= kRunsMax) return arrivals.recent.skip(accepted_ms);
-  const size_t before = arrivals.recent.runs();
-  arrivals.recent.add(block.id, events, accepted_ms, loop_.now());
-  runs_ += arrivals.recent.runs() - before;
-  if (before == 0) with_runs_.insert(&arrivals);
+  for (auto& [upstream, recent] : arrivals.recent) {
+    const size_t before = recent.runs();
+    runs_ >= kRunsMax ? recent.skip(accepted_ms) : recent.add(block.id, events, accepted_ms, loop_.now());
+    runs_ += recent.runs() - before;
+    if (before == 0) with_runs_.insert(&arrivals);
+  }
 }
 
 void Auditor::forget_arrivals(Instant before) {
   runs_ = 0;
   std::erase_if(with_runs_, [&](Arrivals* arrivals) {
-    arrivals->recent.forget_before(before);
-    runs_ += arrivals->recent.runs();
-    return arrivals->recent.runs() == 0;
+    const size_t others = runs_;
+    for (auto& [upstream, recent] : arrivals->recent) {
+      recent.forget_before(before);
+      runs_ += recent.runs();
+    }
+    return runs_ == others;
   });
 }
 
@@ -136,9 +152,8 @@ std::optional<View> Auditor::view_of(const Flow& flow) {
     view.bounds.adopted = (*entry)[Count::adopted];
   if (view.tallies.empty() && view.stored + view.bounds.adopted == 0) return std::nullopt;
   for (Received& received : view.tallies) {
-    Arrivals& arrivals = arrivals_of(*entry);
-    received.ahead = arrivals.recent.ahead_of(received.tally.passed);
-    view.quiet = signs_.stamp(received, loop_.now(), books_.now_ms()).vouched() > arrivals.last_at;
+    received.ahead = recent_of(*entry, received.tally).ahead_of(received.tally.passed);
+    view.quiet = signs_.stamp(received, loop_.now(), books_.now_ms()).vouched() > arrivals_of(*entry).last_at;
   }
   for (const std::string& target : targets.here) {
     TargetTotals totals = totals_of(books_of(books_, std::span(&target, 1)), flow);
@@ -265,8 +280,9 @@ std::optional<Row> Auditor::compare_flow(const Flow& flow, const std::vector<con
   add_presence(row, replaced);
   if (own)
     for (const Received& received : own->tallies)
-      if (received.tally.passed.sent == row.agreed)
-        arrivals_of(*book_.find(flow)).recent.confirm(received.tally.passed);
+      if (const auto agreed = row.agreed.find(received.tally.hops.front().upstream);
+          agreed != row.agreed.end() && agreed->second == received.tally.passed.sent)
+        recent_of(*book_.find(flow), received.tally).confirm(received.tally.passed);
   if (own && findings != own->findings) {
     // A surplus that a crash erased would hide the next loss.
     const bool urgent = row.missing + row.unconfirmed > 0 || surplus_of(findings) != surplus_of(own->findings);

@@ -71,10 +71,12 @@ class Auditor {
  private:
   struct Arrivals {
     bool ends_here = false;
-    RecentArrivals recent;
+    /// By upstream of the origin, because their counts advance independently. 0: until the first tally.
+    std::map<uint64_t, RecentArrivals> recent;
     Instant last_at{};
   };
   Arrivals& arrivals_of(const Entry& entry);
+  RecentArrivals& recent_of(const Entry& entry, const Tally& tally);
   void forget_arrivals(Instant before);
   std::optional<View> view_of(const Flow& flow);
   void change_flows_of(const std::string& origin);

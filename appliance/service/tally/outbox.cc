@@ -121,6 +121,7 @@ void Outbox::offer_own(const Flow& flow) {
   const uint64_t now_ms = parts_.books.now_ms();
   Hop hop = make_hop(flow, totals);
   hop.sent += totals.lost;
+  if (totals.may_repeat > 0) hop.bounds.add({.uncounted = totals.may_repeat});
   Slot& slot = slots_[flow][""];
   slot.offered = peer::pack(Watermark{now_ms,
                                       hop.sent,

@@ -29,24 +29,27 @@ void add_waiting(TargetTotals& to, const Book& book, const Entry& entry, const F
   if (!book.source.exact) to.whole_before_ms = 0;
 }
 
-/// Returns true if two spools that have sent events of the flow have taken them at the same time. After a route is
+/// Notes whether two spools that have sent events of the flow have taken them at the same time. After a route is
 /// renamed, its spools follow each other. A duplicate that a receiver removes must then not pass for a second event.
-bool spools_overlap(std::span<const Book* const> books, const Flow& flow) {
+/// If the clock has gone back, nothing tells the two cases apart.
+void note_overlap(TargetTotals& to, std::span<const Book* const> books, const Flow& flow) {
   std::vector<const Entry*> earlier;
+  uint64_t sent_earlier = 0;
   for (const Book* book : books) {
     const Entry* const sending = book->kind() == Book::Kind::spool ? book->find(flow) : nullptr;
     if (!sending || (*sending)[Count::sent] == 0) continue;
     const Entry* const appended = book->source.log ? book->source.log->find(flow) : nullptr;
     const Entry* const taking = appended ? appended : sending;
-    const auto overlaps = [taking](const Entry* other) {
-      const bool clock_went_back = other->changed_ms < other->since_ms || taking->changed_ms < taking->since_ms;
-      return clock_went_back || (other->since_ms <= taking->changed_ms && taking->since_ms <= other->changed_ms);
-    };
-    if (std::ranges::any_of(earlier, [&](const Entry* other) { return other != taking && overlaps(other); }))
-      return true;
+    for (const Entry* other : earlier) {
+      if (other == taking) continue;
+      if (other->changed_ms < other->since_ms || taking->changed_ms < taking->since_ms)
+        to.may_repeat += std::min(sent_earlier, (*sending)[Count::sent]);
+      else if (other->since_ms <= taking->changed_ms && taking->since_ms <= other->changed_ms)
+        to.repeats = true;
+    }
     earlier.push_back(taking);
+    sent_earlier += (*sending)[Count::sent];
   }
-  return false;
 }
 
 }  // namespace
@@ -60,7 +63,7 @@ std::vector<const Book*> books_of(const Books& books, std::span<const std::strin
 
 TargetTotals totals_of(std::span<const Book* const> books, const Flow& flow) {
   TargetTotals out{.drops = Drops(kPolicies.size())};
-  out.repeats = spools_overlap(books, flow);
+  note_overlap(out, books, flow);
   uint64_t retried = 0;
   bool has_letters = false;
   for (const Book* book : books) {

@@ -25,7 +25,8 @@ struct TargetTotals {
   uint64_t active_ms = 0;
   uint64_t whole_before_ms = UINT64_MAX;  // as in Watermark; UINT64_MAX: no event waits
   std::vector<Head> heads;
-  bool repeats = false;  // two spools may have sent the same events
+  bool repeats = false;     // two spools may have sent the same events
+  uint64_t may_repeat = 0;  // at most so many, if the clock does not show whether they have
 
   bool empty() const { return sent + lost + queued + unread_bytes + vanished_bytes == 0 && drops.empty(); }
 };
