@@ -99,7 +99,8 @@ AuditCheck::AuditCheck(DeploymentRun& run) : run_(run), stage_(run.stage()) {
 void AuditCheck::watch() {
   acknowledged_.resize(stage_.ledger.events().size(), kNever);
   for (size_t n = 0; n < acknowledged_.size(); ++n)
-    if (stage_.ledger.events()[n].acknowledged) acknowledged_[n] = std::min(acknowledged_[n], stage_.world.now());
+    if (const LedgerEvent& event = stage_.ledger.events()[n]; event.acknowledged && acknowledged_[n] == kNever)
+      acknowledged_[n] = std::max(stage_.world.now(), stage_.hosts[event.host].lived_until);
   for (size_t host = 0; host < stage_.hosts.size(); ++host) {
     const tally::Auditor* const auditor = auditor_of(stage_.hosts[host]);
     if (!auditor) continue;
@@ -131,6 +132,10 @@ void AuditCheck::judge_complete(const Flow& flow, const tally::Row& row) {
   };
   if (age > kCompleteAgeMax) return fault("that is not recent");
   const DeliveryLedger& ledger = stage_.ledger;
+  const auto origin_ms = [this](const LedgerEvent& event) {
+    const Duration shift = stage_.hosts[event.host].clock_offset - (stage_.world.now() - event.at);
+    return static_cast<uint64_t>(to_unix_ms(stage_.world.wall()) + shift / 1ms);
+  };
   for (size_t d = 0; d < stage_.plan.destinations.size(); ++d) {
     const Destination& to = stage_.plan.destinations[d];
     if (to.group != flow.destination || to.kind == TargetKind::subscriber) continue;  // it may read much later
@@ -141,6 +146,7 @@ void AuditCheck::judge_complete(const Flow& flow, const tally::Row& row) {
     for (size_t n = 0; n < acknowledged_.size(); ++n) {
       const LedgerEvent& event = ledger.events()[n];
       if (event.noise || ledger.origin_of(event) != flow.origin || name_of(event.input) != flow.category) continue;
+      if (origin_ms(event) <= row.closed_ms) continue;  // the verdict is about the time after a closed period
       if (arrived.contains(n)) reported += arrived.at(n) - 1;
       const bool forgotten = event.excuses.contains(d) && event.excuses.at(d).contains(Excuse::origin_disk);
       absent_of_host[event.host] += !arrived.contains(n) && !forgotten && acknowledged_[n] < stage_.world.now() - age;
@@ -176,13 +182,17 @@ bool AuditCheck::has_cause(size_t host, std::string_view code) const {
   const bool outage =
       struck || std::ranges::any_of(stage_.hosts, [](const StageHost& one) { return one.down_until > Instant{}; }) ||
       happened(" targets") || happened(" is reloaded") || happened("deny all");
+  const QueuePolicy policy = plan.group_of(host).policy;
+  const bool small_spool = policy == QueuePolicy::drop_oldest || policy == QueuePolicy::drop_newest;
   const std::map<std::string_view, bool> causes = {
       {"events_missing", struck},
       {"events_unconfirmed", struck || std::ranges::any_of(stage_.hosts, &StageHost::clock_went_back)},
       {"node_id_twice", struck && plan.accident == Accident::clone},
       {"receiver_unreachable", outage},
       {"route_stalled", outage},
+      {"spool_full", outage && small_spool},
       {"stream_renewed", struck},
+      {"streams_held", outage && small_spool},
       {"upstream_refuses", outage && !plan.group_of(host).targets.empty()},
       {"upstream_strict_waits", outage && plan.group_of(host).strict},
       {"upstream_unreachable", outage}};

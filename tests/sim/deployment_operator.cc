@@ -190,7 +190,8 @@ void Operator::snapshot_then_strike(Instant strike_at) {
   // Between two commits, each event in the files of the snapshot is one that the restored node has to deliver.
   if (!node.between_commits()) return later(70ms, [this, strike_at] { snapshot_then_strike(strike_at); });
   stage_.note("snapshot of " + node.name());
-  snapshot_ = Snapshot{node.files().snapshot(), node.snapshot_store(), world_.now()};
+  snapshot_ = Snapshot{node.files().snapshot(), node.snapshot_store(), world_.now(),
+                       stage_.plan.hosts[stage_.plan.victim].renames};
   later(std::max<Duration>(strike_at - world_.now(), 1s), [this] {
     const Accident accident = stage_.plan.accident;
     stage_.note(name_of(accident) + " of " + stage_.plan.hosts[stage_.plan.victim].name);
@@ -233,6 +234,7 @@ void Operator::resume(Stage& future) {
     stage_.hosts[host].node->files() = future.hosts[host].node->files().snapshot();
     stage_.hosts[host].node->restore_store(future.hosts[host].node->snapshot_store());
     stage_.hosts[host].disk_since = world_.now();
+    stage_.hosts[host].lived_until = future.world.now();
     // The configuration belongs to that disk. With the earlier name, the queue of a route would have no reader.
     if (future.plan.hosts[host].renames > stage_.plan.hosts[host].renames) rename_route(host);
   }
@@ -272,6 +274,7 @@ void Operator::add_machine() {
     stage_.hosts[added].node->files() = snapshot_->files.snapshot();
     stage_.hosts[added].node->restore_store(snapshot_->store);
     record_new_disk(added);
+    if (snapshot_->renames > plan.hosts[added].renames) rename_route(added);  // the configuration is on that disk
     if (sites_) sites_->clone_disk(find_events(stored_bytes(*stage_.hosts[added].node), kMessageMark));
   }
   stage_.hosts[added].exists = plan.hosts[added].listed = true;

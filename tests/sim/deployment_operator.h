@@ -33,6 +33,7 @@ class Operator {
     test::MemoryFiles files;
     port::WriteBatch store;
     Instant at{};
+    int renames = 0;
   };
 
   void later(Duration delay, std::function<void()> action);

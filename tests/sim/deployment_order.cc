@@ -13,6 +13,7 @@ void OrderCheck::count(std::map<std::string, uint64_t>& totals) const {
 
 std::optional<std::string> OrderCheck::check(ByteView arrived, size_t destination) {
   const Destination& to = stage_.plan.destinations[destination];
+  const EventCopies all = stage_.ledger.arrived_at(destination), own = find_events(arrived);
   std::set<size_t> seen;
   std::map<std::pair<size_t, std::string>, size_t> newest;  // by host and log
   for (const size_t n : events_in_order(arrived)) {
@@ -22,6 +23,8 @@ std::optional<std::string> OrderCheck::check(ByteView arrived, size_t destinatio
     if (n >= newer) {
       newer = n;
       ++lines_["in order"];
+    } else if (all.at(n) > own.at(n)) {
+      ++lines_["that are also at another machine"];
     } else if (const char* const excuse = excuse_of(n, newer, destination)) {
       ++lines_[std::string("late and ") + excuse];
     } else {
@@ -39,11 +42,9 @@ const char* OrderCheck::excuse_of(size_t event, size_t newer, size_t destination
   const LedgerEvent& line = stage_.ledger.events()[event];
   if (line.on_lost_disk) return "lost";
   if (stranded_.before(event, kNever)) return "stranded";
-  // Only the short timers drop notifications, and they rescan each two or three seconds.
-  constexpr Duration kRescanMax = 3s;
-  if (!stage_.world.default_timers && line.input == InputKind::spool &&
-      stage_.ledger.events()[newer].at - line.at <= kRescanMax)
-    return "unnoticed";
+  // Only the short timers drop notifications. They rescan each two or three seconds, and may skip a directory once.
+  constexpr Duration kRescanMax = 6s;
+  if (!stage_.world.default_timers && stage_.ledger.events()[newer].at - line.at <= kRescanMax) return "unnoticed";
   for (size_t g = 0; g < plan.groups.size(); ++g) {
     if (!plan.reaches(plan.hosts[line.host].group, g) || !plan.reaches(g, plan.destinations[destination].group))
       continue;

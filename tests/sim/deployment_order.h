@@ -1,5 +1,6 @@
 // OrderCheck: each consumer of a deployment gets the lines of one log in their order. Only the first copy of a line
-// counts. A line may arrive after newer ones in these cases of docs/guarantees.md, "Order":
+// counts, and two machines cannot tell whose copy that is. A line may arrive after newer ones in these cases of
+// docs/guarantees.md, "Order":
 //
 //   lost       the accident has taken it from a disk, or has cost its agent the positions in its files
 //   stranded   it waited at, or for, a failed node of a group (deployment_stranded.h)

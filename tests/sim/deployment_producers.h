@@ -21,6 +21,8 @@ class EventProducer {
   virtual void each_second() {}
   /// Returns whether an acknowledgement is outstanding.
   virtual bool waits() const { return false; }
+  /// Takes the state of the same producer of another run, whose disk its host has got.
+  virtual void continue_with(const EventProducer& /*later*/) {}
 };
 
 /// Requires is_file(kind).

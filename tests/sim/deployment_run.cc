@@ -95,10 +95,13 @@ void DeploymentRun::resume_victim() {
   // Without pass_second(), no producer rotates a file, so those of this run can continue on the disks of that one.
   const uint64_t least = first_plan_.old_snapshot ? 60 : 1;
   for (uint64_t seconds = least + stage_.world.random().below(3); seconds > 0; --seconds) {
+    future.stage_.move_file_clocks();
     future.produce();
     future.stage_.world.run_for(1s);
   }
   operator_.resume(future.stage_);
+  for (size_t i = 0; i < sources_.size(); ++i)
+    if (sources_[i].host != first_plan_.victim) sources_[i].producer->continue_with(*future.sources_[i].producer);
 }
 
 /// Lets each producer make events within the next second.
@@ -107,15 +110,15 @@ void DeploymentRun::produce() {
   for (const Source& source : sources_) {
     if (stage_.faults && stage_.world.random().chance(0.3)) continue;
     stage_.world.after(stage_.world.between(1ms, 999ms), nullptr, [this, &source] {
-      if (stage_.hosts[source.host].exists) source.producer->produce();
+      if (stage_.hosts[source.host].exists && !stage_.has_lived(source.host)) source.producer->produce();
     });
   }
 }
 
 void DeploymentRun::pass_second() {
+  stage_.move_file_clocks();
   for (size_t host = 0; host < stage_.hosts.size(); ++host) {
     Node& node = *stage_.hosts[host].node;
-    node.files().clock_ns = std::max(node.files().clock_ns, stage_.file_time(host));
     stage_.start(host);
     if (!node.last_failure.empty()) complain(node.name() + " refuses a start or reload: " + node.last_failure);
   }

@@ -47,6 +47,13 @@ int64_t Stage::file_time(size_t host) const {
   return (Duration(world.wall().time_since_epoch()) + hosts[host].clock_offset).count();
 }
 
+void Stage::move_file_clocks() {
+  for (size_t host = 0; host < hosts.size(); ++host) {
+    int64_t& clock = hosts[host].node->files().clock_ns;
+    clock = std::max(clock, file_time(host));
+  }
+}
+
 void Stage::note(const std::string& action) {
   log_info("operator_acted", {{"action", action}});
   history += fmt::format("{:7} ms  {}\n", (world.now() - Instant{}) / 1ms, action);

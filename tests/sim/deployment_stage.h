@@ -18,6 +18,7 @@ struct StageHost {
   Instant down_until{};
   Instant running_since = kNever;  // without a request to stop
   Instant disk_since{};            // its latest accident
+  Instant lived_until{};           // in the run that a resumed machine has forgotten
   Duration clock_offset{};
   Instant clock_set{};
   bool clock_went_back = false;  // after its first start
@@ -28,10 +29,13 @@ struct Stage {
 
   /// Starts the node, unless it runs or has to stay down.
   void start(size_t host);
+  /// Returns true if the disk of the host has this moment behind it, so that nothing may happen there.
+  bool has_lived(size_t host) const { return world.now() < hosts[host].lived_until; }
   /// Enters a new event in the ledger, and returns its number.
   size_t produce(size_t host, InputKind input);
   /// Returns the time that the clock of a host shows, as a time of its files.
   int64_t file_time(size_t host) const;
+  void move_file_clocks();
   /// Adds a line to the history that a failure prints.
   void note(const std::string& action);
 

@@ -35,7 +35,11 @@ void StrandedMessages::watch() {
     // A failure can end, or begin and end, between two looks.
     const bool had_failed = std::exchange(receiver.failed, has_failed(receiver));
     const bool restarted = std::exchange(receiver.starts, node.starts) != node.starts;
+    const size_t group = stage_.plan.hosts[receiver.host].group;
+    if (receiver.failed && !stage_.ledger.events().empty() && stage_.hosts[receiver.host].exists)
+      failed_over_.insert(group);
     if (!receiver.failed && !had_failed && !restarted) {
+      if (failed_over_.contains(group) && lacks_servers(receiver)) add(find_events(stored_bytes(node), mark_));
       receiver.unanswered.clear();
       continue;
     }
@@ -51,9 +55,20 @@ bool StrandedMessages::has_failed(const Receiver& receiver) const {
   const auto is_cut = [&](const HostPlan& other) {
     return stage_.fabric.way(own.name, other.name).cut || stage_.fabric.way(other.name, own.name).cut;
   };
-  return stage_.hosts[receiver.host].running_since == kNever || own.misaddressed ||
+  const size_t last = hosts.size() - 1;
+  const bool has_twins = stage_.plan.accident == Accident::clone && stage_.hosts[last].running_since != kNever &&
+                         std::ranges::count(receiver.senders, last) > 0;
+  return has_twins || stage_.hosts[receiver.host].running_since == kNever || own.misaddressed ||
          std::ranges::any_of(hosts, is_cut) ||
          std::ranges::any_of(receiver.senders, [&](size_t sender) { return hosts[sender].misaddressed; });
+}
+
+bool StrandedMessages::lacks_servers(const Receiver& receiver) const {
+  const Group& group = stage_.plan.group_of(receiver.host);
+  return std::ranges::any_of(group.targets, [&](TargetKind kind) {
+    return kind >= TargetKind::http &&
+           stage_.fabric.way(server_of(group, kind), stage_.plan.hosts[receiver.host].name).cut;
+  });
 }
 
 /// Adds the messages of a sender that still sends to the failed receiver, or has done so since the last look. Those

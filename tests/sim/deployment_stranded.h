@@ -3,10 +3,13 @@
 // If one of several addresses fails, its sender continues with another one. The newer messages then overtake those
 // that wait on the disk of the failed node, and those that were in flight to it, which the sender resends. A node has
 // failed while it is down, or cut off from its senders or its targets. One that only waits for a target has not.
+// A node that is cut off from its servers counts only after a failover in its group.
+// A sender and its clone end each other's connections, so for them each address fails again and again.
 // With a single address, nothing can overtake, unless messages are resent after a disk was lost or copied.
 #pragma once
 
 #include <map>
+#include <set>
 #include <vector>
 
 #include "sim/deployment_stage.h"
@@ -32,11 +35,13 @@ class StrandedMessages {
   };
   void watch();
   bool has_failed(const Receiver& receiver) const;
+  bool lacks_servers(const Receiver& receiver) const;
   void add_in_flight(Receiver& receiver, size_t sender);
 
   Stage& stage_;
   const std::string_view mark_;
   std::vector<Receiver> receivers_;  // those that share an upstream with others
+  std::set<size_t> failed_over_;     // groups
   std::map<size_t, Instant> since_;  // by message
 };
 

@@ -186,6 +186,34 @@ TEST(Deployments, seeds_with_sites_that_once_failed) {
                     [&](uint64_t) { run_seed(seed, drawn_deployment(seed), totals); });
 }
 
+TEST(Deployments, seeds_of_the_sample_that_once_failed) {
+  constexpr uint64_t kSeeds[] = {
+      96000089,  // a resumed relay gets one of its events again, at the position of a receiver's checkpoint
+      61000281,  // a renewed file is read again while a younger rotation waits in the window
+      61000348,  // an address is added while lines wait at the other one
+      61000878,  // an edge restarts after a failover, while the spare relay has a backlog
+      62000295,  // a power cut renews a stream whose messages wait at one of three relays
+      62000445,  // new lines pass for earlier ones, by the count of another upstream
+      62001322,  // a server denies a request of a moved queue, and accepts the next one of the new queue
+      62001604,  // a receiver restarts with a line that is just older than the last watermark
+      62001655,  // far acknowledgements of one publisher arrive in another order
+      62001912,  // the receivers of a restored edge return one after the other
+      63000178,  // a route is renamed after the clock was set back, and a receiver with two paths is wiped
+      63000583,  // one of two upstreams that lead to a receiver has no answer
+      63001229,  // a tally leaves after a reload, before the scan has reached all files
+      63001584,  // two rotations are compressed at once, the younger one first
+      63001998,  // as 62000445
+      64000300,  // the events of a clone take the place of those that a relay has dropped
+      64000436,  // the tally of one upstream does not vouch for the arrivals of another one
+      64001577,  // a denied category is parked in a moved queue, and the server accepts it again
+  };
+  std::map<std::string, uint64_t> totals;
+  for (const uint64_t seed : kSeeds)
+    if (number_from("PH_SIM_SEED", seed) == seed)
+      for_each_seed(kDeploymentCommand, {seed, seed + 1},
+                    [&](uint64_t) { run_seed(seed, deployment_of(seed), totals); });
+}
+
 TEST(Deployments, the_sample_has_each_input_target_and_accident) {
   std::set<InputKind> inputs;
   std::set<TargetKind> targets;

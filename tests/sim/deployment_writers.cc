@@ -55,6 +55,7 @@ class SpoolWriter final : public FileWriter {
     if (random.chance(0.2) && !stage.plan.long_files) ++file_;
     write(fmt::format("/in/spool/2026{:06}.log", file_), 1 + random.below(3));
   }
+  void continue_with(const EventProducer& later) override { file_ = dynamic_cast<const SpoolWriter&>(later).file_; }
 
  private:
   uint64_t file_ = 0;
@@ -78,8 +79,15 @@ class LogWriter final : public FileWriter {
     logs_ = {logs_[0], new_pod()};  // the other pods have ended
   }
 
+  void continue_with(const EventProducer& later) override {
+    const auto& writer = dynamic_cast<const LogWriter&>(later);
+    logs_ = writer.logs_;
+    pods_ = writer.pods_;
+    burst_at_ = writer.burst_at_;
+  }
+
   void each_second() override {
-    if (!stage.faults) return;
+    if (!stage.faults || stage.has_lived(host)) return;
     if (random.chance(0.2)) rotate(logs_[random.below(logs_.size())]);
     const bool compresses = random.chance(0.3), deletes = random.chance(0.5);
     for (const std::string& path : files_below(files, root() + "/")) {
