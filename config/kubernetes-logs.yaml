@@ -27,7 +27,6 @@ data:
     [[route]]
     name = "all"
     to = ["receiver"]
-    origin = true
 ---
 apiVersion: apps/v1
 kind: DaemonSet

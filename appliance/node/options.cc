@@ -33,7 +33,6 @@ Result<> compile_categories(agent::AgentOptions& options) {
     category.tail = c.mode.value_or(options.mode) == settings::AgentMode::tail;
     category.encoding = c.encoding;
     category.format = c.format;
-    category.newlines = c.multiline_newlines;
     if (c.multiline_start.empty()) continue;
     PH_ASSIGN(category.multiline,
               agent::Multiline::make({c.multiline_start, c.multiline_lines,
@@ -66,7 +65,7 @@ Result<agent::AgentOptions> agent_options(const settings::Settings& settings, co
     route.filters = r.filters;
     route.categories = r.categories;
     route.time_key = r.time_key;
-    if (r.origin) route.node_name = settings.node.name;
+    route.node_name = settings.node.name;
     for (const auto& t : r.to) {
       auto& target = route.targets.emplace_back();
       target.name = t.name();

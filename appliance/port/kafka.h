@@ -9,6 +9,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <span>
 #include <string>
 #include <vector>
 
@@ -37,6 +38,11 @@ struct KafkaOptions {
   bool one_request = false;  // in flight for each broker
 };
 
+struct KafkaHeader {
+  ByteView name;
+  ByteView value;
+};
+
 struct KafkaRecord {
   const std::string& topic;
   ByteView key;  // empty: none
@@ -45,6 +51,15 @@ struct KafkaRecord {
   WallTime time;
   std::optional<WallTime> original_time{};  // the header posthouse-time
   void* tag = nullptr;                      // returned in the report
+  std::span<const KafkaHeader> context{};   // further headers
+
+  /// Returns at least the bytes that `context` takes in a batch.
+  size_t context_bytes() const {
+    constexpr size_t kLengths = 4;
+    size_t bytes = 0;
+    for (const KafkaHeader& header : context) bytes += kLengths + header.name.size() + header.value.size();
+    return bytes;
+  }
 };
 
 struct KafkaReport {

@@ -37,6 +37,7 @@ struct Message {
     Duration sync_wait{};  // so long may the result wait for a sync that other messages share
     // Runs on the tap's loop if the result has to wait. The message is then written, and can no longer be refused.
     std::function<void()> written{};
+    std::string source{};  // its user and client id, by event::encode_source(); empty: unknown
   };
   Publisher publisher{};
   // To a sink: position of the message in its source stream, the same after a restart. 0: not remembered.

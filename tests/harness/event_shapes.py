@@ -9,7 +9,7 @@ ENVELOPES = [{"match": ["*"], "envelope": True}]
 LOOKALIKES = ['{"severity":"high","body":"door open"}',
               '{"time":"2026-11-30T09:00:00.005000000Z","body":"Tür","resource":{"service.name":"bank","posthouse.site":"hq"}}']
 
-TRACES = [{"match": ["*"], "multiline_start": r"\S", "multiline_newlines": True}]
+TRACES = [{"match": ["*"], "multiline_start": r"\S"}]
 # The third event is valid JSON only while it is escaped, and the fourth has escapes of its own.
 TEXTS = ["Fehler in C:\\new\\größe\n  at f(\"a\\n\")\n\tat g\\", "one line in C:\\new\\\\",
          '{"a":"b\n c"}', '{"a":"b\\nc"}', "end"]

@@ -42,9 +42,7 @@ class Job:
             keys.pop("topics", None)
         select = {} if self.topic else {"categories": [self.category]}
         self.route = gateway.node.take("route[]", keys, name=name, to=[self.output.target(f"to-{name}")], **select)
-        # A node knows its own name, and the certified one of a sender. The path of a file needs `origin = true` at the origin.
         self.node_name = source.origin.name
-        self.has_details = bool(source.origin is gateway.node and keys.get("origin"))
 
     def send(self, count=1, size=0):
         for done in range(0, count, 100):

@@ -48,7 +48,7 @@ def from_envelope(envelope):
 
 
 def envelope_origin(job):
-    folder = job.source.directory if job.has_details else None
+    folder = job.source.directory
     return known(site=job.site, category=job.category, topic=job.topic, node=job.node_name, folder=folder)
 
 
@@ -134,7 +134,6 @@ class Envelopes(Files):
 
     def configure(self):
         super().configure()
-        self.route = block("origin.md", "route.origin")["route"][0]
         self.node.take("receiver.category[]", block("origin.md", "receiver.category.envelope")["receiver"]["category"][0])
 
     def arrivals(self, job):
@@ -525,7 +524,7 @@ class SyslogServer(Upstream):
 
     def relays(self, job):
         """Returns true if the message keeps the header that its sender wrote."""
-        return self.upstream.get("header") == "event" and isinstance(job.source, Syslog)
+        return isinstance(job.source, Syslog)
 
     def holds(self, job):
         return (lambda line, event: line == event.text) if self.relays(job) else job.source.holds
@@ -533,12 +532,11 @@ class SyslogServer(Upstream):
     def origin(self, job):
         if self.relays(job):
             return {"priority": Syslog.PRIORITY, "host": Syslog.HOST, "program": Syslog.PROGRAM}
-        return {"priority": 14, "host": job.node_name or job.site, "program": job.category}
+        return {"priority": 14, "host": job.node_name, "program": job.category}
 
     def arrivals(self, job):
         rows = (line.split("|", 4) for line in lines_of(self.server.out.read_bytes().split(b"\n")[:-1]))
-        kind = "best" if self.upstream.get("header") == "event" else "accepted"
-        return [Arrival(text, {"priority": int(priority), "host": host, "program": program}, {kind: seconds_of(stamp)})
+        return [Arrival(text, {"priority": int(priority), "host": host, "program": program}, {"best": seconds_of(stamp)})
                 for priority, stamp, host, program, text in rows if program in (job.category, self.origin(job)["program"])]
 
 

@@ -31,7 +31,7 @@ def json_object(line):
 class Source:
     covers = ()  # the choices of the configuration that it stands for
     category = topic = None
-    directory = None  # of its files on the gateway
+    directory = None  # of its files at their origin
     has_own_time = False
     once = True  # no event enters twice
     peer = None  # a node that sends for it
@@ -354,6 +354,7 @@ class Link(Source):
         self.node.take("receiver", {"link": page["receiver"]["link"]}, link=self.address())
         page = block("recipes.md", "agent.dir", "tls.ca")
         self.origin = self.sender(page, "edge")
+        self.directory = self.writer.folder
         self.gateway.with_tls(self.origin, page)
 
     def sender(self, page, name):

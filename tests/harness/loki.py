@@ -8,7 +8,7 @@ import time
 
 SECOND = 10**9
 HOUR = 3600 * SECOND
-Entry = collections.namedtuple("Entry", "labels time line original")
+Entry = collections.namedtuple("Entry", "labels time line original metadata")
 
 
 def rfc3339(ns, fraction=True):
@@ -29,7 +29,7 @@ class Loki:
             return f"entry for stream '{{}}' has timestamp too new: {rfc3339(entry.time, False)}"
         if len(entry.line) > self.line_max:
             return f"max entry size '{self.line_max}' bytes exceeded"
-        return "stream '{}' includes structured metadata" if entry.original and not self.metadata else None
+        return "stream '{}' includes structured metadata" if entry.metadata and not self.metadata else None
 
     def ingest(self, entries):
         behind = []
@@ -47,7 +47,7 @@ class Loki:
         now, faults, error = time.time_ns(), set(), ""
         for stream in json.loads(request.body)["streams"]:
             labels = frozenset(stream["stream"].items())
-            entries = [Entry(labels, int(ns), line, rest[0]["original_time"] if rest else None)
+            entries = [Entry(labels, int(ns), line, dict(*rest).get("original_time"), frozenset(dict(*rest).items()))
                        for ns, line, *rest in stream["values"]]
             faults |= {self.fault(entry, now) for entry in entries}
             if valid := [entry for entry in entries if not self.fault(entry, now)]:

@@ -229,6 +229,13 @@ class Requests(Backlog):
         return {"key": self.web.requests[-1].headers["Idempotency-Key"], "lines": self.web.requests[-1].body.decode(),
                 "document": bulks[-1].body.decode()}
 
+    @staticmethod
+    def common_part(requests):
+        """Release 0.4.0 sends no file in these envelopes, no node in documents, and the members in another order."""
+        def objects(text, absent):
+            return [{name: value for name, value in json.loads(one).items() if name != absent} for one in text.splitlines()]
+        return requests["key"], objects(requests["lines"], "file"), objects(requests["document"], "node")
+
     def fill(self):
         node, self.conflicts = self.node.start(), 1
         for count in (1, 2):
@@ -247,7 +254,7 @@ class Requests(Backlog):
         assert senders.post(node, "/events/app_v2", b"second\n").status == 200
         self.up = True
         wait_total(node, "delivered", 5, 60)
-        assert self.last_requests() == facts
+        assert self.common_part(self.last_requests()) == self.common_part(facts)
         tables = {request.body: request.path for request in self.tables.requests}
         assert tables[b"first\n"] == "/?table=app_v2" and tables[b"second\n"].startswith("/?table=app_v2_")
         audited(node)

@@ -47,7 +47,11 @@ def check(net, folder):
         order(node.start(), "new")
         wait_total(node, "delivered", 3)
         repeated, new = orders(cluster)
-        assert repeated == json.loads((folder / "kafka.json").read_text()) and new["payload"] == "new"
+        recorded = json.loads((folder / "kafka.json").read_text())
+        context = ["posthouse-site", "gw", "posthouse-node", "gw", "posthouse-category", "orders"]
+        if recorded["headers"][2:] == []:  # releases up to 0.4.0 sent only the id
+            recorded["headers"] += context
+        assert repeated == recorded and new["payload"] == "new"
         assert node.total("maybe_duplicate") == 1
         audited(node)
         node.stop()

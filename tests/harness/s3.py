@@ -91,7 +91,7 @@ class Bucket:
         else:
             self.server = Model(self.port, NAME, {KEY_ID: (self.secret, None)})
         self.keys = {"protocol": "s3", "addresses": [self.address], "bucket": NAME, "username": KEY_ID, "password": self.secret,
-                     "batch_interval": "50ms"}
+                     "batch_interval": "50ms", "layout": "classic"}
         self.curl = self.curl_for("s3", "")
 
     def start(self):

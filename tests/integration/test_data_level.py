@@ -42,7 +42,7 @@ def test_a_directory_of_a_later_release_stays_unchanged(net):
 def test_a_start_raises_a_lower_level_and_only_the_rules_that_delete_data_wait_for_the_operator(net, level):
     far = net.receiver(category=[{"match": ["*"], "envelope": True}])
     relay = at_level(net.relay("relay", [far]), level)
-    edge = net.edge("edge", [relay], routes=[{"name": "all", "to": ["next"], "origin": True}])
+    edge = net.edge("edge", [relay], routes=[{"name": "all", "to": ["next"]}])
     net.start()
     append(edge.source_dir / "app/1.log", b"line\n")
     assert json.loads(wait_lines(far, "app", 1)[0])["node"] == "edge", "the formats of the previous level are in use"

@@ -1,4 +1,4 @@
-"""Envelopes and origin details (docs/origin.md) at each output, and format = "otlp" (docs/outputs.md)."""
+"""Envelopes (docs/origin.md) at each output, and format = "otlp" (docs/outputs.md)."""
 import json
 import subprocess
 
@@ -19,13 +19,13 @@ def events(node, category, count):
 
 
 def edge_with(net, **upstream):
-    return net.node("edge", agent={}, upstreams={"out": upstream}, routes=[{"name": "all", "to": ["out"], "origin": True}])
+    return net.node("edge", agent={}, upstreams={"out": upstream}, routes=[{"name": "all", "to": ["out"]}])
 
 
 def test_the_origin_passes_a_relay_without_a_setting(net):
     far = net.receiver(category=ENVELOPES)
     relay = as_upgraded(net.relay("relay", [far]))
-    edge = net.edge("edge", [relay], node={"site": "ams"}, routes=[{"name": "all", "to": ["next"], "origin": True}])
+    edge = net.edge("edge", [relay], node={"site": "ams"}, routes=[{"name": "all", "to": ["next"]}])
     net.start()
     append(edge.source_dir / "app" / "1.log", b'text "x"\n21.5\n {"a": [1]}\r\n\xff\n\n{"a"\n')
     got = events(far, "app", 6)
@@ -39,7 +39,7 @@ def test_the_origin_passes_a_relay_without_a_setting(net):
 
 def test_events_from_the_network_have_their_origin_after_crashes_of_both_nodes(net):
     far = net.receiver(category=ENVELOPES)
-    edge = input_node(net, "http", name="edge", routes=[{"name": "all", "to": ["next"], "origin": True}],
+    edge = input_node(net, "http", name="edge", routes=[{"name": "all", "to": ["next"]}],
                       tables={"upstreams": {"next": [far.link]}})
     net.start()
     for part in range(3):
@@ -94,8 +94,8 @@ def test_http_servers_get_envelopes(net, format):
     if format == "elasticsearch":
         assert [action["create"]["_id"] for action in got[::2]] == [event["id"] for event in got[1::2]] and "@timestamp" in got[1]
         got = got[1::2]
-    assert [(event["payload"], event["file"]) for event in got] == [(text, str(edge.source_dir / "a.log"))
-                                                                    for text in ("one", [2])]
+    member, texts = ("message", ["one", "[2]"]) if format == "elasticsearch" else ("payload", ["one", [2]])
+    assert [(event[member], event["file"]) for event in got] == [(text, str(edge.source_dir / "a.log")) for text in texts]
     hook.stop()
 
 
@@ -111,7 +111,7 @@ def test_a_line_becomes_a_record_of_otlp(net):
     append(edge.source_dir / "app.log", b'gr\xc3\xbcn\n\xff\n{"body":"x","user":1}\n')
     got = events(far, "app", 3)
     assert [event["body"] for event in got] == ["grün", "/w==", '{"body":"x","user":1}']
-    assert got[0]["resource"] == {"service.name": "app", "host.name": "edge", "posthouse.site": "edge"}
+    assert got[0]["resource"] == {"service.name": "app", "host.name": "edge", "posthouse.site": "edge", "posthouse.node": "edge"}
     assert got[0]["attributes"]["log.file.path"] == str(edge.source_dir / "app.log") and "log.record.uid" in got[0]["attributes"]
 
 

@@ -151,7 +151,7 @@ def test_the_lines_of_a_resumed_process_reach_an_index_that_has_their_ids(net, r
     """No test can restore the memory of a process. So the server gets the documents that its forgotten future has sent."""
     server = MockOpenSearch(2**24)
     request.addfinalizer(server.end)
-    keys = {"protocol": "http", "format": "elasticsearch", "addresses": [server.url + "/logs/_bulk"], "safe_mapping": True,
+    keys = {"protocol": "http", "format": "elasticsearch", "addresses": [server.url + "/logs/_bulk"],
             "envelope": envelope, "batch_interval": "50ms"}
     edge = net.node("edge", agent=ONE_FILE, upstreams={"out": keys}, routes=[{"name": "all", "to": ["out"]}])
     s3.upload((edge if finalized else as_upgraded(edge)).start(), "old")

@@ -82,7 +82,7 @@ def test_a_trace_on_stderr_survives_the_filter_for_stdout(net, log):
     append(log, "".join(record(n, text, stream) for n, (stream, text) in enumerate(lines * 3000)))
     net.start()
     assert sorted(pairs(far, 6000)) == [pair for n in range(0, 15000, 5)
-                                        for pair in ((time_of(n), "Error\\n at f\\n\t***"), (time_of(n + 3), {"a": '"b"'}))]
+                                        for pair in ((time_of(n), "Error\n at f\n\t***"), (time_of(n + 3), {"a": '"b"'}))]
 
 
 def test_a_silent_stream_does_not_block_the_other_while_the_clock_stands_still(net, log):
@@ -110,7 +110,7 @@ def test_the_copy_of_a_deleted_log_keeps_its_times_and_gets_a_later_mask(net, lo
     edge.write_config()
     far.start()
     edge.start()
-    assert pairs(far, 2) == [(time_of(1), "Error\\n***"), (time_of(3), "End")]
+    assert pairs(far, 2) == [(time_of(1), "Error\n***"), (time_of(3), "End")]
 
 
 def test_each_record_becomes_one_mqtt_message(net, log):

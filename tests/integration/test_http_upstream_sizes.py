@@ -19,7 +19,7 @@ def success(format):
 
 
 def edge_to(net, upstream):
-    return net.node("edge", agent={}, upstreams={"out": upstream}, routes=[{"name": "all", "to": ["out"], "origin": True}])
+    return net.node("edge", agent={}, upstreams={"out": upstream}, routes=[{"name": "all", "to": ["out"]}])
 
 
 @contextlib.contextmanager
@@ -44,7 +44,7 @@ def test_a_backlog_of_short_container_lines_passes_a_collector_that_forwards_by_
            "".join(f"2026-01-02T03:04:05.123456789Z stdout F {text}\n" for text in lines))
     edge = net.node("edge", agent={"dir": None, "mode": None, "directory": [{"dir": logs, "format": "cri"}]},
                     upstreams={"out": {**server.keys, "batch_interval": None}},
-                    routes=[{"name": "all", "to": ["out"], "origin": True}])
+                    routes=[{"name": "all", "to": ["out"]}])
     try:
         server.start()
         wait_arrived(server, "a", lines, edge.start())

@@ -159,10 +159,10 @@ def test_elasticsearch_gets_the_refused_documents_again(site, envelope):
         return 200, json.dumps({"errors": True, "items": items}).encode()
     times = [site.now + hours * HOUR for hours in (-9, -1, 9)]
     site.write([(ns, "text") for ns in times])
-    site.start(respond, "elasticsearch", fields=["stream"], envelope=envelope)
+    site.start(respond, "elasticsearch", envelope=envelope)
     site.delivered(3)
     assert [document.get("original_time") for document in stored] == [None, rfc3339(times[0]), rfc3339(times[2])]
-    assert stored[0]["@timestamp"] == rfc3339(times[1]) and stored[0]["fields"] == {"stream": "stdout"}
+    assert stored[0]["@timestamp"] == rfc3339(times[1]) and stored[0]["fields"]["stream"] == "stdout"
     assert (site.replaced(), len(site.hook.requests)) == (2, 2)
 
 
@@ -175,7 +175,7 @@ def test_otlp_gets_times_and_fields_and_follows_a_refusal_of_loki(net, site):
             return 400, f"entry for stream '{{}}' has timestamp too old: {rfc3339(old, False)}".encode()
         return post(far, "/v1/logs", request.body, {"Content-Type": "application/x-protobuf"}).status, b""
     site.write([(old, "old"), (young, "young")], stream="stderr")
-    site.start(respond, "otlp", fields=["stream"])
+    site.start(respond, "otlp")
     replaced, kept = map(json.loads, wait_lines(far, "logs_app", 2))
     assert (kept["time"], kept["attributes"]["log.iostream"]) == (rfc3339(young), "stderr")
     assert replaced["time"] >= rfc3339(site.now) and replaced["attributes"]["original_time"] == rfc3339(old)
@@ -205,10 +205,11 @@ def test_opensearch_gets_own_times_and_fields(site):
     then = site.now - 300 * HOUR
     site.write([(then, "grüße")], stream="stderr")
     with empty_opensearch() as server:
-        site.send_to(server.url + "/logs/_bulk", "elasticsearch", fields=["stream"])
+        site.send_to(server.url + "/logs/_bulk", "elasticsearch")
         site.delivered(1)
         assert server.documents("logs") == [{"@timestamp": rfc3339(then), "message": "grüße", "category": "logs_app",
-                                             "site": "edge", "fields": {"stream": "stderr"}}]
+                                             "site": "edge", "node": "edge",
+                                             "fields": {"file": str(site.folder / "app.log"), "stream": "stderr"}}]
 
 
 @needs_collector
@@ -216,7 +217,7 @@ def test_a_collector_gets_own_times_and_fields(net, site):
     far, then = Collector(net.folder / "collector", net.ports), site.now - 300 * HOUR
     site.write([(then, "grüße")], stream="stderr")
     try:
-        site.send_to(far.start().url, "otlp", fields=["stream"], compress="gzip")
+        site.send_to(far.start().url, "otlp", compress="gzip")
         record, = wait_until(far.records, 30, site.node.status)
     finally:
         far.end()

@@ -59,7 +59,7 @@ def test_a_shop_cannot_pose_as_the_relay_of_another_one(net, shops):
     dc = datacenter(shops, GRANT)
     forger = net.node("shop-17", receiver={"dir": None, "tls": False}, upstreams={"dc": [dc.link]}, tls=shops.issue("shop-17"),
                       routes=[{"name": "all", "to": ["dc"]}]).start()
-    application, device = shops.client(dc, "from/#"), shops.client(sender(shops, forger, "shop-18", origin=True))
+    application, device = shops.client(dc, "from/#"), shops.client(sender(shops, forger, "shop-18"))
     for topic in "shops/shop-18/door", "alarms/fire":
         device.publish(topic, b"forged", 1)
     expect_senders(application, ("from/shop-17/alarms/fire", "shop-17"))

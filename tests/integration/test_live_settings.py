@@ -156,7 +156,7 @@ class Everything:
             "http": {"token": secret, "format": "elasticsearch", "headers": ["X-Scope-OrgID: site1"], "batch_max": "2MiB",
                      "batch_interval": "2s", "envelope": True},
             "kafka": {"topic": "logs", "partition_key": "{category}", "message_max": "2MiB"},
-            "syslog": {"framing": "newline", "header": "event"}}
+            "syslog": {"framing": "newline"}}
         ca, cert, key = (str(tls[name]) for name in ("ca", "cert", "key"))
         return {
             **{f"upstream.{name}": at_server(protocol, port, name, value) for protocol, keys in servers.items()
@@ -169,11 +169,10 @@ class Everything:
                 "inflight_max": 5, "packet_max": "128KiB", "clean_session": True, "retain": False, "alpn": "mqtt",
                 "state_topic": "gw/state", "state_remote": False}.items()},
             **{f"upstream.{name}": at_server("s3", port, name, value, addresses=[f"https://127.0.0.1:{port}"], bucket="events",
-                                             credentials_file=key)
+                                             credentials_file=key, layout="classic")
                for name, value in {"bucket": "other", "prefix": "logs/", "region": "eu-1", "path_style": True,
                                    "credentials_file": key, "layout": "sql"}.items()},
             "upstream.fields": at_server("http", port, "fields", ["stream"], format="loki"),
-            "upstream.safe_mapping": at_server("http", port, "safe_mapping", True, format="elasticsearch"),
             "upstream.otlp_records": at_server("http", port, "otlp_records", ["otel_*"], format="otlp"),
             "upstream.labels": at_server("http", port, "labels", ["env=production"], format="loki"),
             **{f"upstream.subscribe.{name}": subscription(port, name) for name in ("filter", "qos", "topic", "strip")},
@@ -184,7 +183,7 @@ class Everything:
             "agent.category.match": ["other_*"],
             "fleet.watch.name": "other-*",
             **{f"agent.category.multiline_{key}": {"multiline_start": "x", f"multiline_{key}": value}
-               for key, value in {"lines": 7, "bytes": "7KiB", "timeout": "7s", "newlines": True}.items()},
+               for key, value in {"lines": 7, "bytes": "7KiB", "timeout": "7s"}.items()},
             "receiver.link": address,
             "receiver.tls": without_link_tls,
             "fleet.upstream": {"upstream": "far", "manager": None},

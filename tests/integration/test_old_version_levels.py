@@ -42,7 +42,7 @@ def test_the_old_program_delivers_a_backlog_of_envelopes_to_kafka(net, old, requ
     server = kafka.Cluster()
     request.addfinalizer(server.end)
     server.set_up(False)
-    node = senders.input_node(net, "http", routes=[{"name": "all", "to": ["kafka"], "origin": True}],
+    node = senders.input_node(net, "http", routes=[{"name": "all", "to": ["kafka"]}],
                               tables={"upstreams": server.upstream(envelope=True), "listener": True})
     as_upgraded(node, old).start()
     assert senders.post(node, "/events/app", b"1\n2\n").status == 200

@@ -31,18 +31,12 @@ def check_released(sender):
 
 
 @pytest.mark.parametrize("setting, field, value", [({"time_key": "ts"}, "event_time", "2027-01-02T08:15:00.000000000Z"),
-                                                   ({"origin": True}, "node", "edge")], ids=["time", "origin"])
-def test_lines_with_details_wait_and_others_pass(net, program, setting, field, value):
+                                                   ({}, "node", "edge")], ids=["time", "origin"])
+def test_lines_wait_and_keep_their_context(net, program, setting, field, value):
     far = start_unfinalized(net.receiver(), program)
-    edge = net.edge("edge", [far], routes=[{"name": "rich", "categories": ["rich"], "to": ["next"], **setting},
-                                           {"name": "all", "to": ["next"]}]).start()
+    edge = net.edge("edge", [far], routes=[{"name": "all", "to": ["next"], **setting}]).start()
     append(edge.source_dir / "rich/1.log", LINE * 50)
     wait_held(edge)
-    append(edge.source_dir / "plain/1.log", LINE * 50)
-
-    @eventually
-    def _():
-        assert len(readers.lines_so_far(far.events_dir, "plain")) == 50
     assert readers.lines_so_far(far.events_dir, "rich") == []
     # Envelopes show the details. They would enable origin details below data level 0.3.0, so they begin only now.
     edge.stop()
@@ -72,15 +66,15 @@ def test_a_retained_message_waits_and_finalize_alone_releases_it(net, program):
     @eventually
     def _():  # the comparison of retained values, which each new link begins, is no reason to wait
         assert edge.status()["upstreams"][0]["receivers"][0]["stripped_batches"] > 0
+    assert "receiver_not_finalized" not in alarms(edge)  # once
     reader = resume(far, "reader")
     publish(edge, "shop/till", range(5))
-    assert numbers(messages_of(reader, 5)) == list(range(5))
     publish(edge, "shop/door", [5], retain=True)
     publish(edge, "shop/till", [6])
     wait_held(edge)
     reader.nothing()
     levels.finalize(far)
-    assert numbers(messages_of(reader, 3)) == [5, 6, 99]
+    assert numbers(messages_of(reader, 8)) == [*range(7), 99]
     check_released(edge)
 
 

@@ -1,4 +1,4 @@
-"""With `multiline_newlines`, each output that can carry a newline gets the original text (docs/agent.md#multiline-events)."""
+"""Each output that can carry a newline gets the original text (docs/agent.md#multiline-events)."""
 import json
 
 import pytest
@@ -32,9 +32,8 @@ def check_arrives(read, expected):
     assert read() == expected
 
 
-@pytest.mark.parametrize("newlines", [True, False])
-def test_each_output_behind_a_relay(net, request, newlines):
-    texts, wrapped = (TEXTS, PAYLOADS) if newlines else (ESCAPED, [*ESCAPED[:2], {"a": "b\n c"}, *PAYLOADS[3:]])
+def test_each_output_behind_a_relay(net, request):
+    texts, wrapped = TEXTS, PAYLOADS
     servers = {"lines": Http(net), "wrapped": Http(net), "loki": Http(net, "loki"), "bulk": Indices(net),
                "kafka": Kafka(net), "bridge": Mosquitto(net), "bucket": S3(net), "siem": Rsyslog(net),
                "mapped": Indices(net)}
@@ -44,10 +43,10 @@ def test_each_output_behind_a_relay(net, request, newlines):
     otlp, files = otlp_server(net), net.receiver("files", category=ENVELOPES)
     upstreams = {name: dict(server.keys) for name, server in servers.items()} | {"otlp": otlp_to(otlp), "next": [files.link]}
     upstreams["wrapped"]["envelope"] = upstreams["bucket"]["envelope"] = True
-    upstreams["mapped"].update(envelope=True, safe_mapping=True)
+    upstreams["mapped"]["envelope"] = True
     hub = net.node("hub", receiver={}, listener=True, upstreams=upstreams,
                    routes=[{"name": "all", "to": [*upstreams, "files", {"mqtt": "logs"}]}])
-    edge = net.edge("edge", [hub], agent={"category": [{**TRACES[0], "multiline_newlines": newlines or None}]})
+    edge = net.edge("edge", [hub], agent={"category": TRACES})
     net.start()
     subscriber = mqtt.Client(hub.mqtt_port)
     request.addfinalizer(subscriber.close)
@@ -104,7 +103,7 @@ def test_the_copy_of_a_deleted_log_keeps_the_text_and_gets_a_later_mask(net, tmp
 def test_container_logs(net, tmp_path, format):
     """The runtime of CRI splits an event at its newlines. A record of Docker can have them inside."""
     far, time = net.receiver(category=ENVELOPES), "2020-02-29T23:59:59.000000001Z"
-    category = TRACES if format == "cri" else [{"match": ["*"], "multiline_newlines": True}]
+    category = TRACES if format == "cri" else None
     _, log = tailing_edge(net, tmp_path, far, category, format)
     if format == "cri":
         append(log, text_of(f"{time} stderr F {line}" for line in "\n".join(TEXTS).split("\n")))

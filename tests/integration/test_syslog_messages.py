@@ -17,7 +17,7 @@ from harness.waiting import wait_until
 PAGE = (pathlib.Path(__file__).resolve().parents[2] / "docs/outputs.md").read_text()
 ROWS = re.findall(r"^\| (rsyslog|syslog-ng) \| `(.*?)` \| (?:none|`(.*?)`) \|$", PAGE, re.M)
 RECIPES = [pytest.param(row, id=f"{row[0]}-{row[1].split('(')[0]}", marks=[] if row[0] == "rsyslog" else servers.needs_servers)
-           for row in ROWS] + [pytest.param(("rsyslog", "", 'framing = "newline"\nmessage_max = "8000B"'), id="rsyslog-newline")]
+           for row in ROWS] + [pytest.param(("rsyslog", "", 'framing = "newline"'), id="rsyslog-newline")]
 ROUTES = [{"name": "all", "to": ["siem"]}]
 
 
@@ -25,7 +25,7 @@ ROUTES = [{"name": "all", "to": ["siem"]}]
 def siem(net, request):
     name, source, settings = request.param
     made = Rsyslog(net) if name == "rsyslog" else SyslogNg(net, source)
-    made.keys.update(tomllib.loads(settings), header="event")
+    made.keys.update(tomllib.loads(settings))
     request.addfinalizer(made.end)
     made.start()
     return made

@@ -45,7 +45,6 @@ addresses = ["10.9.0.2:3706"]
 [[route]]
 name = "all"
 to = ["datacenter"]
-origin = true
 [[route.filter]]
 mask = 'password=(?P<secret>\\S+)'
 """

@@ -33,8 +33,8 @@ to = ["files"]
 name = "all"
 to = ["files"]
 """
-# Keys that are added after the update. The first one belongs to the last route.
-NEWER = """origin = true
+# Keys that are added after the update. The filter belongs to the last route.
+NEWER = """
 [[route.filter]]
 mask = 'secret'
 [[receiver.category]]

@@ -12,6 +12,7 @@ import sys
 sys.dont_write_bytecode = True
 sys.path.extend(str(pathlib.Path(__file__).resolve().parents[1] / folder) for folder in ("image", "lint"))
 
+import context_page  # noqa: E402
 import dashboard_types  # noqa: E402
 import drops_table  # noqa: E402
 import hardware_page  # noqa: E402
@@ -40,6 +41,7 @@ def main() -> int:
                        "docs/reference/api.md": pages.api(program),
                        "docs/reference/metrics.md": pages.metrics(TREE),
                        "docs/reference/features.md": rollback_page.text(TREE),
+                       "docs/reference/context.md": context_page.page(TREE),
                        "docs/reference/drops.md": drops_table.page(TREE),
                        stored_records.GENERATED: stored_records.generated(TREE),
                        "docs/reference/hardware.md": hardware_page.text(),

@@ -6,7 +6,7 @@
 //
 // Byte layout (all integers varint unless noted; "sized" = varint length, then bytes). A message with a stamp or a
 // publish time has version 4, and lines with a LineTable have version 3. Other blocks have version 2 if they have
-// origin details, which `route.origin` enables, and otherwise version 1:
+// origin details, as all new ones do, and otherwise version 1:
 //   u8      version << 4 | kind; a reader that meets a newer version fails with event.newer_version
 //   u8      flags: bit 0 newline_added, 1 truncated, 2 piece, 3 retain, 4-5 QoS, 6 gap marker, 7 joined
 //   sized   category
@@ -19,7 +19,7 @@
 //   varint  number of hops (<= 8), then each sized: sites and nodes that the event has left (passed_nodes.h)
 //   from version 2:
 //     sized   name of the origin node
-//     sized   path of the source file
+//     sized   path of the source file, or another source (source.h)
 //   message only:
 //     sized   topic
 //     varint  expiry, 0 = none, else (seconds remaining when accepted) + 1
@@ -88,7 +88,7 @@ struct Block {
   std::vector<std::string> hops;
   // origin details; empty: not carried
   std::string node_name;
-  std::string file;  // encode() keeps the last kFileMax bytes
+  std::string file;  // or another source (source.h); encode() keeps the last kFileMax bytes
   // messages only
   std::string topic;
   uint8_t qos = 0;

@@ -9,22 +9,17 @@
 namespace ph::agent {
 namespace {
 
-/// A record of Docker can have newlines in a category without multiline events. Its backslashes stay.
-void escape_newlines(std::string& out, ByteView text) {
-  for (size_t at = text.find('\n'); at != ByteView::npos; at = text.find('\n')) {
-    out.append(text.substr(0, at)).append("\\n");
-    text.remove_prefix(at + 1);
-  }
+void append_unchanged(std::string& out, ByteView text) {
   out.append(text);
 }
 
 /// As line_of(), for a line of a container that has become several events, because a part came late.
-filter::Filter::Outcome part_of_line(const DecodedLines::Line& line, const filter::Filter& filter, bool multiline) {
+filter::Filter::Outcome part_of_line(const DecodedLines::Line& line, const filter::Filter& filter, bool escaped) {
   const std::string all = std::string(line.earlier).append(line.text);
   filter::LineForm form;
   form.reset(all, {line.earlier.size(), all.size()});
   form.open = line.open;
-  form.append(form.event.of(all), multiline && needs_escapes(line.text) ? append_escaped : escape_newlines);
+  form.append(form.event.of(all), escaped ? append_escaped : append_unchanged);
   filter::Filter::Outcome outcome = filter.apply(form);
   if (!outcome.masked && !outcome.dropped_by) outcome.masked = std::move(form.line);
   return outcome;
@@ -32,16 +27,14 @@ filter::Filter::Outcome part_of_line(const DecodedLines::Line& line, const filte
 
 }  // namespace
 
-bool gets_escapes(ByteView event, bool multiline, bool newlines) {
-  return multiline ? needs_escapes(event) : newlines && event.contains('\n');
+bool gets_escapes(ByteView event, bool multiline) {
+  return multiline ? needs_escapes(event) : event.contains('\n');
 }
 
-filter::Filter::Outcome line_of(ByteView event, const filter::Filter* filter, bool multiline) {
-  if (multiline ? !needs_escapes(event) : !event.contains('\n'))
-    return filter ? filter->apply(event) : filter::Filter::Outcome{};
-  const auto escape = multiline ? append_escaped : escape_newlines;
-  auto outcome = filter ? filter->apply_escaped(event, escape) : filter::Filter::Outcome{};
-  if (!outcome.masked && !outcome.dropped_by) escape(outcome.masked.emplace(), event);
+filter::Filter::Outcome line_of(ByteView event, const filter::Filter* filter, bool escaped) {
+  if (!escaped || !needs_escapes(event)) return filter ? filter->apply(event) : filter::Filter::Outcome{};
+  auto outcome = filter ? filter->apply_escaped(event, append_escaped) : filter::Filter::Outcome{};
+  if (!outcome.masked && !outcome.dropped_by) append_escaped(outcome.masked.emplace(), event);
   return outcome;
 }
 
@@ -49,12 +42,12 @@ PackedEvents pack_events(const DecodedLines& decoded, const event::Block& head, 
   RecordPacker packer(head, decoded.lines.empty() ? 0 : decoded.lines.back().source_end);
   uint64_t joined_events = 0, mask_overruns = 0;
   bool at_until = false, parts_before = false;
-  const SourceFields marked = options.newlines ? with_escapes(options.fields) : options.fields;
+  const SourceFields marked = with_escapes(options.fields);
   for (const DecodedLines::Line& line : decoded.lines) {
     const uint64_t last = head.id.first + line.source_end;
     at_until = last > options.until;
     if (at_until || packer.full(options.bytes_max)) break;
-    const bool escaped = gets_escapes(line.text, options.multiline, options.newlines);
+    const bool escaped = gets_escapes(line.text, options.multiline);
     const filter::Filter::Outcome outcome = options.filter && (line.open || !line.earlier.empty())
                                                 ? part_of_line(line, *options.filter, escaped)
                                                 : line_of(line.text, options.filter, escaped);

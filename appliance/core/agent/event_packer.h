@@ -16,7 +16,6 @@ namespace ph::agent {
 struct PackOptions {
   const filter::Filter* filter = nullptr;
   bool multiline = false;       // the events get the escapes of multiline.h
-  bool newlines = false;        // events with these escapes get the field of original_text.h
   size_t bytes_max = SIZE_MAX;  // the batch ends with the event that exceeds this size
   uint64_t until = UINT64_MAX;  // no event of the batch ends behind this position
   bool dropped_apart = false;   // each dropped event is a block of its own
@@ -26,12 +25,13 @@ struct PackOptions {
   std::function<WallTime(uint64_t position)> arrival{};
 };
 
-/// Returns true if the event gets the escapes of multiline.h. With `newlines`, so does a record of Docker that has a
-/// newline, because outputs could not reverse its usual form.
-bool gets_escapes(ByteView event, bool multiline, bool newlines);
+/// Returns true if the event gets the escapes of multiline.h. Without `multiline`, only a record of Docker that has a
+/// newline does.
+bool gets_escapes(ByteView event, bool multiline);
 
-/// Filters the original bytes of an event. `masked` is its line, unless that equals these bytes.
-filter::Filter::Outcome line_of(ByteView event, const filter::Filter* filter, bool multiline);
+/// Filters the original bytes of an event. `masked` is its line, unless that equals these bytes. `escaped`:
+/// the result of gets_escapes().
+filter::Filter::Outcome line_of(ByteView event, const filter::Filter* filter, bool escaped);
 
 /// `head` has the fields that all blocks share. Its first position is that of the first line.
 PackedEvents pack_events(const DecodedLines& decoded, const event::Block& head, const PackOptions& options);

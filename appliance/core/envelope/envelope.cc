@@ -23,9 +23,7 @@ namespace {
 constexpr ByteView kJsonSpace = " \t\r\n";
 
 void append_member(std::string& out, ByteView name, ByteView text) {
-  if (text.empty()) return;
-  out.append(",\"").append(name).append("\":");
-  append_json_string(out, text);
+  if (!text.empty()) append_json_member(out, name, text);
 }
 
 void append_payload(std::string& out, ByteView payload) {
@@ -122,20 +120,16 @@ void append_properties(std::string& out, ByteView encoded) {
 }
 
 Envelope::Envelope(const event::Block& block, const Here& here, WallTime time, ByteView site)
-    : block_(block), hashed_(here.hashes_ids()) {
-  head_.reserve(256);
+    : block_(block),
+      hashed_(here.hashes_ids()),
+      here_{here.id, here.node, site.empty() ? here.site : std::string(site)} {
   head_.append("{\"time\":\"").append(to_rfc3339(time)).push_back('"');
-  append_member(head_, "site", site_of(block, site.empty() ? ByteView(here.site) : site));
-  append_member(head_, "node", node_of(block, here));
-  append_member(head_, "node_id", block.id.origin.hex());
-  append_member(head_, "category", block.category);
-  append_member(head_, "file", block.file);
+  append_member(tail_, "node_id", block.id.origin.hex());
   if (block.kind == event::BlockKind::message) {
-    append_member(head_, "topic", block.topic);
-    fmt::format_to(std::back_inserter(head_), ",\"qos\":{},\"retain\":{}", block.qos, block.retain);
-    append_properties(head_, block.properties);
+    fmt::format_to(std::back_inserter(tail_), ",\"qos\":{},\"retain\":{}", block.qos, block.retain);
+    append_properties(tail_, block.properties);
   }
-  append_id_prefix(head_.append(",\"id\":\""), block);
+  append_id_prefix(tail_.append(",\"id\":\""), block);
 }
 
 void Envelope::append(std::string& out, size_t offset) const {
@@ -143,9 +137,12 @@ void Envelope::append(std::string& out, size_t offset) const {
   const ByteView payload = event::original_text(block_, offset, buffer);
   const event::LineTable* const table = block_.table.get();
   const size_t line = table ? table->line_at_offset(offset) : 0;
-  const std::optional<int64_t> time = table ? table->details(line).time_ns : std::nullopt;
+  const auto [time, fields] = table ? table->details(line) : event::Details{};
   const uint64_t position = block_.id.first + (table ? table->position(line) : offset);
-  append_id_rest(out.append(head_), block_, {position, payload, time}, hashed_);
+  const ByteView context = context_.of(block_, here_, fields, [](std::string& text, const Context& parts) {
+    append_json_context(text, parts, &PartRow::envelope);
+  });
+  append_id_rest(out.append(head_).append(context).append(tail_), block_, {position, payload, time}, hashed_);
   if (time) event::append_time(out.append(R"(","event_time":")"), *time);
   out.push_back('"');
   append_payload(out, payload);
@@ -153,9 +150,9 @@ void Envelope::append(std::string& out, size_t offset) const {
 }
 
 std::string Envelope::lines() const {
-  constexpr size_t kRest = 90;  // position, hash, own time and punctuation
+  constexpr size_t kRest = 190;  // names, position, hash, own time and punctuation
   std::string out;
-  out.reserve(block_.payload.size() + block_.events * (head_.size() + kRest));
+  out.reserve(block_.payload.size() + block_.events * (head_.size() + block_.file.size() + tail_.size() + kRest));
   for (uint64_t left = block_.events, offset = 0; left > 0; --left) {
     append(out, offset);
     out.push_back('\n');

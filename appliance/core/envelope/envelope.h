@@ -1,4 +1,4 @@
-// Envelope: an event as one JSON object with its origin, for all outputs. docs/origin.md lists the members. Pure.
+// Envelope: an event as one JSON object with its context, for all outputs. docs/origin.md lists the members. Pure.
 //
 // The id of an event is ORIGIN-STREAM-POSITION-HASH, in hexadecimal. A machine that resumes from a snapshot of its
 // memory gives its positions a second time, and the hash tells the events apart
@@ -16,6 +16,7 @@
 #include "base/bytes.h"
 #include "base/data_level.h"
 #include "codec/event/block.h"
+#include "core/envelope/context.h"
 
 namespace ph::envelope {
 
@@ -74,7 +75,10 @@ class Envelope {
  private:
   const event::Block& block_;
   const bool hashed_;
-  std::string head_;  // the members that all events share
+  const Here here_;
+  std::string head_;             // the members before the context
+  std::string tail_;             // those behind it that all events share
+  mutable ContextText context_;  // of the previous event
 };
 
 /// Returns the payload of an MQTT message that has the envelope of the event at `offset`. A retained message without a

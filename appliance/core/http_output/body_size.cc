@@ -7,7 +7,6 @@
 #include <cstdint>
 #include <cstring>
 #include <optional>
-#include <tuple>
 #include <utility>
 
 #include "base/utf8.h"
@@ -24,7 +23,7 @@ constexpr size_t kRecordRest = 210;
 // Likewise of other parts.
 constexpr size_t kMessageRest = 48;  // of an MQTT message, beyond a line
 constexpr size_t kPropertiesRest = 128;
-constexpr size_t kMemberRest = 48;        // of a field or label
+constexpr size_t kMemberRest = 16;        // of a part of the context or a label, beyond its name
 constexpr size_t kGroupRest = 128;        // of a stream of Loki or a resource of OTLP
 constexpr size_t kQuotesOfEnvelope = 96;  // which Loki's line escapes
 
@@ -105,6 +104,7 @@ class Sum {
  public:
   explicit Sum(const BodyOptions& options)
       : options_(options),
+        here_(options.here()),
         loki_(options.format == Format::loki),
         otlp_(options.format == Format::otlp),
         id_hash_(envelope::Here{.level = options.level}.hashes_ids() ? envelope::kIdHashBytes : 0),
@@ -112,23 +112,13 @@ class Sum {
 
   void add(const Piece& piece) {
     const event::Block& block = piece.entry->block;
-    const ByteView site = envelope::site_of(block, options_.site);
-    const ByteView node = block.id.origin == options_.self ? ByteView(options_.node) : ByteView(block.node_name);
-    const size_t names = size_of(block.category) + size_of(site) + size_of(node);
-    total_ += piece.events * rest_of(block, names);
-    const std::tuple<ByteView, ByteView, ByteView> origin(block.category, site, node);
-    bool new_group = std::exchange(origin_, origin) != origin;
+    total_ += piece.events * rest_of(block);
     const std::optional<size_t> lines = size_of_lines(piece);
     total_ += lines.value_or(0);
-    if (lines && options_.fields.empty()) {
-      total_ += new_group && piece.events > 0 ? group_size(names) : 0;
-      return;
-    }
+    if (lines && !block.table) return add_context(block, {}, piece.events);
     for_each_outgoing(piece, 0, [&](const Outgoing& one) {
       if (!lines) total_ += size_of_event(one.line());
-      if (!options_.fields.empty()) new_group |= read_fields(one.details().fields);
-      if (!loki_) total_ += fields_size_;
-      if (std::exchange(new_group, false)) total_ += group_size(names);
+      add_context(block, one.details().fields, 1);
     });
   }
 
@@ -150,41 +140,58 @@ class Sum {
     return size ? std::optional(*size - piece.events * (1 + growth_.of_special)) : std::nullopt;  // less the newlines
   }
 
-  /// Returns the size of an event without its text and fields.
-  size_t rest_of(const event::Block& block, size_t names) const {
-    const size_t topic = block.kind == event::BlockKind::message ? kMessageRest + size_of(block.topic) : 0;
-    if (otlp_) return kRecordRest + id_hash_ + block.file.size() + topic;
+  /// Returns the size of an event without its text and context.
+  size_t rest_of(const event::Block& block) const {
+    if (otlp_) return kRecordRest + id_hash_;
     size_t size = loki_ ? kLokiEntryRest : options_.format == Format::elasticsearch ? kDocumentRest + id_hash_ : 0;
-    if (!options_.envelopes) return loki_ ? size : size + names + topic;
-    size += kEnvelopeRest + id_hash_ + names + size_of(block.file) + topic + (loki_ ? kQuotesOfEnvelope : 0);
+    if (!options_.envelopes) return size;
+    size += kEnvelopeRest + id_hash_ + (loki_ ? kQuotesOfEnvelope : 0);
+    if (block.kind == event::BlockKind::message) size += kMessageRest;
     return block.properties.empty() ? size : size + kPropertiesRest + 2 * size_of(block.properties);
   }
 
-  /// Loki gets a second stream for replaced times.
-  size_t group_size(size_t names) const {
-    size_t size = kGroupRest + names + fields_size_;
-    for (const auto& [name, value] : options_.labels) size += kMemberRest + name.size() + size_of(value);
-    return loki_ ? 2 * size : otlp_ ? size : 0;
+  size_t size_of(const envelope::Context& context) const {
+    size_t size = 0;
+    context.for_each([&](const envelope::PartRow& row, ByteView value) {
+      size += kMemberRest + (otlp_ ? row.otlp_key : row.name).size() + size_of(value);
+    });
+    return size;
   }
 
-  /// Returns true if they differ from those of the previous event.
-  bool read_fields(ByteView encoded) {
-    if (std::exchange(fields_, encoded) == encoded) return false;
-    fields_size_ = 0;
-    for (const std::string& name : options_.fields)
-      if (const ByteView value = event::field_value(encoded, name); !value.empty())
-        fields_size_ += kMemberRest + size_of(value);
-    return true;
+  /// Returns true if a stream of Loki or a resource of OTLP has this part once for all of its events.
+  bool is_shared(const envelope::PartRow& row) const {
+    return loki_ ? options_.is_label(row) : otlp_ && row.otlp == envelope::InOtlp::resource;
+  }
+
+  /// Loki gets a second stream for replaced times, and OTLP can have the node a second time, as the host.
+  size_t group_size(const envelope::Context& shared) const {
+    size_t size = kGroupRest + size_of(shared);
+    for (const auto& [name, value] : options_.labels) size += kMemberRest + name.size() + size_of(value);
+    return loki_ ? 2 * size : otlp_ ? size + size_of(shared[envelope::Part::node]) : 0;
+  }
+
+  void add_context(const event::Block& block, ByteView fields, uint64_t events) {
+    if (events > 0 && (block_ != &block || fields_ != fields.data())) {
+      block_ = &block;
+      fields_ = fields.data();
+      const envelope::Context all(block, here_, fields);
+      context_size_ = size_of(all.only([this](const auto& row) { return options_.envelopes || !is_shared(row); }));
+      const envelope::Context shared = all.only([this](const auto& row) { return is_shared(row); });
+      if (std::exchange(shared_, shared) != shared) total_ += group_size(shared);
+    }
+    total_ += events * context_size_;
   }
 
   const BodyOptions& options_;
+  const envelope::Here here_;
   const bool loki_;
   const bool otlp_;
   const size_t id_hash_;
   const Growth& growth_;
-  std::optional<std::tuple<ByteView, ByteView, ByteView>> origin_;  // of the previous event
-  ByteView fields_;                                                 // likewise
-  size_t fields_size_ = 0;
+  const event::Block* block_ = nullptr;  // of the previous event, like the next three members
+  const char* fields_ = nullptr;
+  std::optional<envelope::Context> shared_;
+  size_t context_size_ = 0;
   size_t total_ = 0;
 };
 

@@ -49,7 +49,8 @@ Entry any_entry(Random& random) {
     const std::string numbers = R"({"severity":"x","body":[)" + repeated("-1,", random.below(200)) + "0]}";
     const std::string line = (random.chance(0.2) ? numbers : any_text(random)) + "\n";
     std::string fields;
-    for (const char* name : {"stream", "pod", "host"}) event::put_field(fields, name, any_text(random));
+    for (const char* name : {"stream", "pod", "host", "peer", "severity"})
+      event::put_field(fields, name, any_text(random));
     table->add(line.size(), line.size(), {1'700'000'000'123'456'789, fields});
     lines += line;
   }
@@ -72,7 +73,6 @@ TEST(BodySize, is_an_upper_bound_for_each_format) {
   for (int round = 0; round < 4000; ++round) {
     BodyOptions options{.format = static_cast<Format>(round % 4), .site = "here"};
     options.envelopes = options.format != Format::otlp && random.chance(0.5);
-    options.safe_mapping = random.chance(0.5);
     if (random.chance(0.5)) options.fields = {"stream", "pod", "host"};
     if (options.format == Format::loki) options.labels = {{"env", any_text(random)}};
     Batch batch;

@@ -166,7 +166,8 @@ bool Exchange::renew() {
 }
 
 void Exchange::append_body(std::string& out) const {
-  post::append_body(out, request_, rounds_.front().groups, options_, limits_.takes_metadata);
+  sent_metadata_ = limits_.takes_metadata;
+  post::append_body(out, request_, rounds_.front().groups, options_, sent_metadata_);
 }
 
 uint64_t Exchange::events() const {
@@ -193,14 +194,16 @@ std::optional<Answer> Exchange::answered(Answer answer, const http::Response* re
   if (answer.outcome == Outcome::accepted) return accepted(std::move(answer));
   if (!response || response->status != 400) return failed(std::move(answer));
   const ByteView text = options_.format == Format::otlp ? otlp_status_message(response->body) : response->body;
-  const bool lacks_metadata = options_.format == Format::loki && text.contains("includes structured metadata") &&
-                              std::exchange(limits_.takes_metadata, false);
+  if (options_.format == Format::loki && sent_metadata_ && text.contains("includes structured metadata")) {
+    limits_.takes_metadata = false;
+    return std::nullopt;
+  }
   if (const TimeRefusal refusal = read_loki_refusal(text); refusal.any())
     return loki_refused(std::move(answer), refusal);
   // Loki has stored the other entries, which the search for a long line sends again.
-  if (lacks_metadata || text.contains("entry size"))
+  if (text.contains("entry size"))
     for (const Group& group : rounds_.front().groups) mark_passed(group, 0);
-  return lacks_metadata ? std::nullopt : std::optional(failed(std::move(answer)));
+  return failed(std::move(answer));
 }
 
 std::optional<Answer> Exchange::accepted(Answer answer) {

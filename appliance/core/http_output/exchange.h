@@ -77,6 +77,7 @@ class Exchange {
   std::vector<uint32_t> stored_;  // Loki: places that earlier rounds have delivered
   Answer bulk_;                   // Elasticsearch: the results of earlier rounds
   uint64_t replaced_ = 0;
+  mutable bool sent_metadata_ = false;  // Loki: in the last body. Another exchange may have changed `limits_` since
 };
 
 }  // namespace ph::post

@@ -19,7 +19,6 @@ void append_envelopes(std::string& out, const Request& request, const BodyOption
   for (const Piece& piece : request.pieces)
     for_each_outgoing(piece, 0, [&](const Outgoing& one) {
       texts.append_open_envelope(out, one);
-      texts.append_fields(out, one);
       (out += '}') += '\n';
     });
 }
@@ -34,6 +33,16 @@ void append_lines(std::string& out, const Request& request) {
 void append_original_time(std::string& out, const Outgoing& one) {
   event::append_time(out.append("\"original_time\":\""), one.original_ns());
   out.push_back('"');
+}
+
+/// Appends the structured metadata of an entry, if it has any. Each of `members` has a comma before it.
+void append_metadata(std::string& out, const Outgoing& one, ByteView members) {
+  if (members.empty() && !one.replaced) return;
+  const size_t object = (out += ',').size();
+  out.append(members);
+  if (one.replaced) append_original_time(out += ',', one);
+  out[object] = '{';
+  out.push_back('}');
 }
 
 void append_loki_streams(std::string& out, const std::vector<Group>& groups, const BodyOptions& options,
@@ -54,10 +63,7 @@ void append_loki_streams(std::string& out, const std::vector<Group>& groups, con
     envelope.clear();
     if (options.envelopes) texts.append_open_envelope(envelope, one);
     append_json_string(out, options.envelopes ? ByteView(envelope += '}') : text_of(one));
-    if (one.replaced && metadata) {
-      append_original_time(out.append(",{"), one);
-      out.push_back('}');
-    }
+    if (metadata) append_metadata(out, one, options.envelopes ? ByteView() : texts.metadata(one));
     (out += ']') += ',';
   };
   out.append("{\"streams\":[");
@@ -89,16 +95,9 @@ void make_payload_a_message(std::string& out, size_t begin, ByteView line) {
     append_json_string(out, value);  // embedded JSON
 }
 
-void append_bulk_origin(std::string& out, const event::Block& block, const BodyOptions& options) {
-  append_json_string(out.append(",\"category\":"), block.category);
-  append_json_string(out.append(",\"site\":"), envelope::site_of(block, options.site));
-  if (block.kind == event::BlockKind::message) append_json_string(out.append(",\"topic\":"), block.topic);
-}
-
 void append_bulk(std::string& out, const std::vector<Outgoing>& events, const BodyOptions& options) {
   SharedTexts texts(options);
-  const Entry* entry = nullptr;
-  std::string origin, buffer;
+  std::string buffer;
   for (const Outgoing& one : events) {
     out.append("{\"create\":{\"_id\":\"").append(texts.id(one)).append("\"}}\n{\"@timestamp\":\"");
     event::append_time(out, one.time_ns);
@@ -106,15 +105,12 @@ void append_bulk(std::string& out, const std::vector<Outgoing>& events, const Bo
     const size_t members = (out += '"').size();
     if (options.envelopes) {
       texts.append_open_envelope(out, one);
-      if (options.safe_mapping) make_payload_a_message(out, members, one.text(buffer));
+      make_payload_a_message(out, members, one.text(buffer));
       out[members] = ',';
     } else {
-      if (std::exchange(entry, &one.entry()) != &one.entry()) append_bulk_origin(origin.erase(), one.block(), options);
       append_json_string(out.append(",\"message\":"), one.text(buffer));
-      out.append(origin);
+      out.append(texts.document_members(one));
     }
-    // At the top of the document, host and container would clash with the objects of the Elastic Common Schema.
-    texts.append_fields(out, one);
     if (one.replaced) append_original_time(out += ',', one);
     (out += '}') += '\n';
   }
@@ -135,6 +131,10 @@ std::string fill(std::string_view text, const Values& values, const auto& write)
 }
 
 }  // namespace
+
+bool BodyOptions::is_label(const envelope::PartRow& row) const {
+  return row.loki == envelope::InLoki::label || std::ranges::find(fields, row.name) != fields.end();
+}
 
 void append_body(std::string& out, const Request& request, const std::vector<Group>& groups, const BodyOptions& options,
                  bool metadata) {

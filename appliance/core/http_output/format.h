@@ -1,15 +1,14 @@
 // Bodies of requests that carry events, and the values that addresses and header fields can contain. Pure.
 //
 //   lines          each event as a line, for ClickHouse, Vector and others
-//   loki           JSON of Loki's push API. Labels: category, site, and those of the configuration. Times stay the
-//                  same when a batch is sent again, so Loki drops repeated events (distinct_times.h).
+//   loki           JSON of Loki's push API. Times stay the same when a batch is sent again, so Loki drops repeated
+//                  events (distinct_times.h).
 //   elasticsearch  actions of the bulk API (also OpenSearch). Each event creates a document with the identity of the
-//                  event as _id, so the server refuses repeated events. Fields: @timestamp, message, category, site,
-//                  and topic for MQTT messages
+//                  event as _id, so the server refuses repeated events. Its text is always the string `message`
 //   otlp           logs of OpenTelemetry (otlp.h)
 //
 // An event has its own time, or else that of its acceptance. With envelopes, the envelope of an event replaces its
-// line, or its document.
+// line, or its document. core/envelope/context.h has the place of the context in each format.
 #pragma once
 
 #include <cstdint>
@@ -32,15 +31,16 @@ struct BodyOptions {
   std::vector<std::pair<std::string, std::string>> labels;  // loki: of all events
   NodeId self{};
   std::string node{};
-  bool safe_mapping = false;  // elasticsearch: the member "message", always a text, replaces an envelope's "payload"
   bool envelopes = false;
-  std::vector<std::string> fields{};        // of events, that are sent
+  std::vector<std::string> fields{};        // loki: further parts of the context that are labels
   std::vector<std::string> otlp_records{};  // otlp: masks of the categories whose events are records without a mark
   /// Returns the stream in the ids of a block. Null: its own.
   std::function<StreamId(const event::Block&)> stream_of{};
   const DataLevel* level = &kCurrentLevel;  // see envelope::Here
 
   envelope::Here here() const { return {self, node, site, level}; }
+  /// Returns true if Loki gets this part as a label, and not as structured metadata.
+  bool is_label(const envelope::PartRow& row) const;
 };
 
 struct Group;

@@ -18,11 +18,6 @@ namespace {
 
 using protobuf::put_attribute;
 
-/// The names of fields in the semantic conventions.
-constexpr std::pair<ByteView, ByteView> kResourceFields[] = {{"namespace", "k8s.namespace.name"},
-                                                             {"pod", "k8s.pod.name"},
-                                                             {"container", "k8s.container.name"},
-                                                             {"program", "process.executable.name"}};
 /// The severities of syslog with their SeverityNumber.
 constexpr std::pair<ByteView, uint32_t> kSeverityNumbers[] = {{"emerg", 21}, {"alert", 19},   {"crit", 18},
                                                               {"err", 17},   {"warning", 13}, {"notice", 10},
@@ -46,7 +41,7 @@ class LogsWriter {
       append_identity(record_.fields, one, !record_.has_uid);
       return lists_[record_.resource][record_.scope].add({nullptr, keep(record_.fields)}, 0);
     }
-    const auto [origin, fresh] = origins_.try_emplace(options_.fields.empty() ? nullptr : fields.data());
+    const auto [origin, fresh] = origins_.try_emplace(fields.data());
     if (fresh) origin->second = origin_of(one.block(), fields);
     origin->second.list->add({&one, origin->second.attributes}, one.size + kRecordRest);
   }
@@ -99,28 +94,25 @@ class LogsWriter {
   }
 
   Origin origin_of(const event::Block& block, ByteView fields) {
-    const auto field = [&](ByteView name) {
-      return std::ranges::count(options_.fields, name) > 0 ? event::field_value(fields, name) : ByteView();
-    };
+    using envelope::InOtlp, envelope::Part;
+    envelope::Context context(block, here_, fields);
+    if (context[Part::host].empty()) context[Part::host] = context[Part::node];
     std::string& out = scratch_;
+    const auto put_parts = [&](InOtlp place, uint32_t number) {
+      context.for_each([&](const envelope::PartRow& row, ByteView value) {
+        if (row.otlp == place) put_attribute(out, number, row.otlp_key, value);
+      });
+    };
     out.clear();
-    protobuf::put_message(out, 1, [&] {
-      put_attribute(out, 1, "service.name", block.category);
-      put_attribute(out, 1, "host.name", field("host").empty() ? envelope::node_of(block, here_) : field("host"));
-      put_attribute(out, 1, "posthouse.site", envelope::site_of(block, here_.site));
-      for (const auto& [name, key] : kResourceFields) put_attribute(out, 1, key, field(name));
-    });
+    protobuf::put_message(out, 1, [&] { put_parts(InOtlp::resource, 1); });
     List& list = lists_[out][""];
     out.clear();
-    const ByteView severity = field("severity");
     for (const auto& [name, number] : kSeverityNumbers) {
-      if (name != severity) continue;
+      if (name != context[Part::severity]) continue;
       protobuf::put_number(out, 2, number);
       protobuf::put_text(out, 3, name);
     }
-    put_attribute(out, 6, "log.file.path", block.file);
-    put_attribute(out, 6, "messaging.destination.name", block.topic);
-    put_attribute(out, 6, "log.iostream", field("stream"));
+    put_parts(InOtlp::attribute, 6);
     return {&list, keep(out)};
   }
 

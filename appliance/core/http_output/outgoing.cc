@@ -10,8 +10,8 @@
 namespace ph::post {
 namespace {
 
-/// Loki refuses a label above 2048 bytes, and a byte that is no UTF-8 becomes three.
-constexpr size_t kFieldValueMax = 512;
+/// Loki refuses an entry with more than 64 KiB of structured metadata, which a topic alone can have.
+constexpr size_t kMetadataValueMax = 1024;
 
 void append_label(std::string& out, ByteView name, ByteView value) {
   append_json_string(out += ',', name);
@@ -26,7 +26,7 @@ std::vector<Group> loki_streams(const Request& request, const BodyOptions& optio
     const ByteView category = piece.entry->block.category, site = envelope::site_of(piece.entry->block, options.site);
     auto stream = streams.end();
     for_each_outgoing(piece, place, [&](const Outgoing& one) {
-      const ByteView fields = texts.fields(one);
+      const ByteView fields = texts.chosen_labels(one);
       if (stream == streams.end() || std::get<2>(stream->first) != fields)
         stream = streams.find(std::tuple(category, site, fields));
       if (stream == streams.end()) stream = streams.try_emplace({category, site, std::string(fields)}).first;
@@ -80,20 +80,27 @@ ByteView SharedTexts::id(const Outgoing& one) {
   return id_;
 }
 
-ByteView SharedTexts::fields(const Outgoing& one) {
+ByteView SharedTexts::chosen_labels(const Outgoing& one) {
   if (options_.fields.empty()) return {};
-  if (const ByteView encoded = one.details().fields; std::exchange(encoded_fields_, encoded) != encoded) {
-    fields_.clear();
-    for (const std::string& name : options_.fields)
-      if (const ByteView value = beginning(event::field_value(encoded, name), kFieldValueMax); !value.empty())
-        append_label(fields_, name, value);
-  }
-  return fields_;
+  return labels_.of(one.block(), here_, one.details().fields, [this](std::string& out, const envelope::Context& all) {
+    all.for_each([&](const envelope::PartRow& row, ByteView value) {
+      if (row.loki != envelope::InLoki::label && options_.is_label(row)) append_label(out, row.name, value);
+    });
+  });
 }
 
-void SharedTexts::append_fields(std::string& out, const Outgoing& one) {
-  if (const ByteView members = fields(one); !members.empty())
-    out.append(",\"fields\":{").append(members.substr(1)).push_back('}');
+ByteView SharedTexts::metadata(const Outgoing& one) {
+  return metadata_.of(one.block(), here_, one.details().fields, [this](std::string& out, const envelope::Context& all) {
+    all.for_each([&](const envelope::PartRow& row, ByteView value) {
+      if (!options_.is_label(row)) envelope::append_json_member(out, row.name, beginning(value, kMetadataValueMax));
+    });
+  });
+}
+
+ByteView SharedTexts::document_members(const Outgoing& one) {
+  return document_.of(one.block(), here_, one.details().fields, [](std::string& out, const envelope::Context& all) {
+    envelope::append_json_context(out, all, &envelope::PartRow::document);
+  });
 }
 
 void SharedTexts::append_open_envelope(std::string& out, const Outgoing& one) {

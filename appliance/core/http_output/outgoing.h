@@ -71,10 +71,11 @@ class SharedTexts {
 
   /// Returns the id that the envelope of the event would have.
   ByteView id(const Outgoing& one);
-  /// Returns the fields that the options ask for, as members of a JSON object, each with a comma before it.
-  ByteView fields(const Outgoing& one);
-  /// Appends the member "fields" with a comma before it, if the event has any of them.
-  void append_fields(std::string& out, const Outgoing& one);
+  /// These three return parts of the context as members of a JSON object, each with a comma before it: the labels of
+  /// Loki that the options ask for, Loki's structured metadata, and all for a document of Elasticsearch.
+  ByteView chosen_labels(const Outgoing& one);
+  ByteView metadata(const Outgoing& one);
+  ByteView document_members(const Outgoing& one);
   /// Appends the envelope without its closing brace.
   void append_open_envelope(std::string& out, const Outgoing& one);
 
@@ -87,8 +88,7 @@ class SharedTexts {
   std::string id_;
   size_t id_prefix_ = 0;
   std::string id_text_;
-  ByteView encoded_fields_;
-  std::string fields_;
+  envelope::ContextText labels_, metadata_, document_;
   const Piece* envelope_piece_ = nullptr;
   std::optional<event::Block> envelope_block_;  // if its id has changed
   std::optional<envelope::Envelope> envelope_;

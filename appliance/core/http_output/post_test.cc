@@ -334,7 +334,8 @@ TEST_F(RequestTest, loki_gets_streams_with_labels_and_nanoseconds) {
   // The document of Loki's "Ingest logs".
   EXPECT_EQ(body,
             "{\"streams\":[{\"stream\":{\"category\":\"mqtt\",\"site\":\"edge\",\"env\":\"a \\\"b\\\"\"},\"values\":["
-            "[\"1700000000005003000\",\"\xEF\xBF\xBD\\\"\\n\"],[\"1700000000005003001\",\"two\"]]}]}");
+            "[\"1700000000005003000\",\"\xEF\xBF\xBD\\\"\\n\",{\"topic\":\"t\"}],"
+            "[\"1700000000005003001\",\"two\",{\"topic\":\"t\"}]]}]}");
   EXPECT_NO_THROW(boost::json::parse(body));
 }
 
@@ -343,11 +344,11 @@ TEST_F(RequestTest, elasticsearch_gets_documents_with_the_identity_of_their_even
   const std::string origin = kOrigin.hex();
   EXPECT_EQ(body_of(request({lines(16, 0, "a\nb\n")}), options),
             "{\"create\":{\"_id\":\"" + origin + "-10-0-c1d04330\"}}\n" +
-                "{\"@timestamp\":\"2023-11-14T22:13:20.000Z\",\"message\":\"a\",\"category\":\"clicks\",\"site\":"
-                "\"here\"}\n" +
+                "{\"@timestamp\":\"2023-11-14T22:13:20.000Z\",\"message\":\"a\",\"site\":\"here\",\"category\":"
+                "\"clicks\"}\n" +
                 "{\"create\":{\"_id\":\"" + origin + "-10-2-d280b0c4\"}}\n" +
-                "{\"@timestamp\":\"2023-11-14T22:13:20.000Z\",\"message\":\"b\",\"category\":\"clicks\",\"site\":"
-                "\"here\"}\n");
+                "{\"@timestamp\":\"2023-11-14T22:13:20.000Z\",\"message\":\"b\",\"site\":\"here\",\"category\":"
+                "\"clicks\"}\n");
 }
 
 TEST(MessageText, is_one_line_that_stays_json_if_it_is_json) {

@@ -9,6 +9,7 @@
 #include "codec/event/line_table.h"
 #include "codec/event/otlp_hints.h"
 #include "codec/event/retained_state.h"
+#include "codec/event/source.h"
 #include "codec/mqtt/properties.h"
 #include "core/intake/record_filters.h"
 
@@ -92,13 +93,19 @@ void for_each_line(const event::Block& block, const Visit& visit) {
   }
 }
 
-}  // namespace
+/// Returns a masked text if MQTT can carry it, and otherwise the replacement alone.
+std::string valid(std::string text) {
+  if (text.size() > UINT16_MAX || !is_utf8(text) || text.contains('\0')) text = filter::kReplacement;
+  return text;
+}
 
-std::optional<std::string> masked_properties(const Filter& filter, ByteView properties) {
-  const auto valid = [](std::string text) {
-    return text.size() <= UINT16_MAX && is_utf8(text) && !text.contains('\0') ? text
-                                                                              : std::string(filter::kReplacement);
-  };
+std::string valid_topic(std::string text) {
+  if (text.empty() || text.find_first_of("+#") != std::string::npos) text = filter::kReplacement;
+  return valid(std::move(text));
+}
+
+/// Returns the encoded properties of an MQTT message with masked texts and data.
+std::string masked_properties(const Filter& filter, ByteView properties) {
   std::string out;
   mqtt::RawProperty property;
   for (ByteView rest = properties, before = rest; mqtt::next_property(rest, property); before = rest) {
@@ -117,12 +124,30 @@ std::optional<std::string> masked_properties(const Filter& filter, ByteView prop
       out.append(encoded);
       continue;
     }
-    if (property.id == response_topic && (masked->empty() || masked->find_first_of("+#") != std::string::npos))
-      masked = filter::kReplacement;
+    if (property.id == response_topic) masked = valid_topic(std::move(*masked));
     if (property.id != correlation_data || masked->size() > UINT16_MAX) masked = valid(std::move(*masked));
     out.append({encoded[0], static_cast<char>(masked->size() >> 8), static_cast<char>(masked->size())}).append(*masked);
   }
-  return out == properties ? std::nullopt : std::optional(std::move(out));
+  return out;
+}
+
+}  // namespace
+
+std::string masked_source(const Filter& filter, ByteView source) {
+  const event::Source parts = event::decode_source(source);
+  const auto masked = [&filter](ByteView name, ByteView value) { return masked_member(filter, "{", name, value); };
+  return event::encode_source({masked("file", parts.file), masked("peer", parts.peer), masked("user", parts.user),
+                               masked("client_id", parts.client_id)});
+}
+
+bool mask_context(const Filter& filter, event::Block& message) {
+  message.properties = masked_properties(filter, message.properties);
+  message.file = masked_source(filter, message.file);
+  auto topic = filter.mask(message.topic).masked;
+  if (!topic || *topic == message.topic) return false;
+  message.topic = valid_topic(std::move(*topic));
+  message.stamp = {};
+  return true;
 }
 
 std::unique_ptr<BlockGate> BlockGate::make(std::vector<filter::Rule> rules, bool drops) {
@@ -143,21 +168,27 @@ const Filter& BlockGate::filter_for(ByteView event, bool again) {
 
 BlockGate::Passed BlockGate::pass(const event::Block& block, bool again) {
   if (auto offer = event::unwrap_value(block)) {  // a retained value has the payload of a message, but is no event
+    const bool had_stamp = static_cast<bool>(offer->message.stamp);
     Passed out = pass_message(std::move(offer->message), again);
+    if (had_stamp) std::erase_if(out.blocks, [](const event::Block& message) { return !message.stamp; });
     for (event::Block& message : out.blocks)
       message = event::wrap_value({std::move(message), offer->second_hand, offer->returned});
     out.counts.dropped = 0;
     return out;
   }
   if (block.gap) return {{block}, {}};
-  return block.kind == event::BlockKind::message ? pass_message(block, again) : pass_lines(block, again);
+  if (block.kind == event::BlockKind::message) return pass_message(block, again);
+  Passed out = pass_lines(block, again);
+  const std::string source = masked_source(*filter_, block.file);
+  for (event::Block& part : out.blocks) part.file = source;
+  return out;
 }
 
 BlockGate::Passed BlockGate::pass_message(event::Block message, bool again) {
   Filter::Outcome outcome = filter_for(message.payload.view(), again).apply(message.payload.view());
   if (outcome.dropped_by) return {{}, {.dropped = 1}};
   if (outcome.masked) message.payload = Slice(std::move(*outcome.masked));
-  if (auto properties = masked_properties(*filter_, message.properties)) message.properties = std::move(*properties);
+  mask_context(*filter_, message);
   return {{std::move(message)}, {.overruns = outcome.overrun ? 1U : 0U}};
 }
 

@@ -26,6 +26,7 @@ struct Lines {
   std::shared_ptr<const event::LineTable> table{};  // null: no line has details. Its positions are bytes
   filter::Filter::LineCounts filtered{};            // the dropped lines are not in `text`
   std::vector<Arrival> arrivals{};                  // ascending; empty: they have just arrived
+  std::string source{};  // of a request: event::encode_source(), masked. The functions below do not keep it
 
   uint64_t received() const { return count + filtered.dropped; }
   size_t memory() const { return text.size() + (table ? table->memory() : 0); }

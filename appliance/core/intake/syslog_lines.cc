@@ -6,6 +6,7 @@
 #include "base/json_text.h"
 #include "base/utf8.h"
 #include "codec/event/event_time.h"
+#include "codec/event/source.h"
 #include "core/intake/record_filters.h"
 
 namespace ph::intake {
@@ -97,7 +98,10 @@ SyslogLines::Line SyslogLines::make(const SyslogArrival& arrival, const filter::
   }
   if (!piece.continued()) state.open_secret.end = 0;
   Line out = filter ? apply(*filter, piece, state.open_secret) : Line{};
-  if (!piece.continued()) find_details(arrival, out.masked, state);
+  if (!piece.continued()) {
+    find_details(arrival, out.masked, state);
+    event::put_field(state.fields, event::kPeerField, filter ? masked_peer(arrival.peer, *filter) : arrival.peer);
+  }
   if (out.dropped_by && !piece.continued()) {
     // The line is not masked, so its fields must not reach further pieces.
     state.fields.clear();

@@ -28,7 +28,6 @@ struct AgentCategory {
   uint32_t multiline_lines = 1000;
   Bytes multiline_bytes{64 * 1024};
   Duration multiline_timeout = 1s;
-  bool multiline_newlines = false;  // outputs that can carry a newline get the original text
   ph::agent::Encoding encoding = ph::agent::Encoding::raw;
   ph::agent::LogFormat format = ph::agent::LogFormat::lines;
   bool operator==(const AgentCategory&) const = default;

@@ -49,8 +49,8 @@ void check_header(const std::string& text, const Upstream& upstream, Place place
 }  // namespace
 
 void check_event_fields(const Upstream& upstream, const At& at, Diagnostics& out) {
-  static constexpr std::string_view kNames[] = {"stream", "namespace", "pod",     "container",
-                                                "host",   "program",   "severity"};
+  static constexpr std::string_view kNames[] = {"node",  "stream", "namespace", "pod",     "container",
+                                                "image", "host",   "program",   "severity"};
   const HttpUpstream& http = *upstream.http;
   std::vector<std::string> taken;
   for (const std::string& label : http.labels) taken.push_back(name_and_value(label, '=').first);
@@ -58,13 +58,15 @@ void check_event_fields(const Upstream& upstream, const At& at, Diagnostics& out
     const std::string& name = http.fields[i];
     if (std::ranges::count(kNames, name) == 0)
       out.error(at.item("fields", i), "events have no field " + in_quotes(name.substr(0, 40)),
-                "known are stream, namespace, pod, container, host, program and severity");
+                "known are node, stream, namespace, pod, container, image, host, program and severity");
     else if (std::ranges::count(taken, name) > 0)
       out.error(at.item("fields", i), in_quotes(name) + " is already in `fields` or `labels`");
     taken.push_back(name);
   }
   if (!http.fields.empty() && http.format == PostFormat::lines && !upstream.envelope)
     out.error(at.place("fields"), "plain lines cannot carry `fields`", "set `envelope = true`, or another `format`");
+  else if (!http.fields.empty() && http.format != PostFormat::loki)
+    out.warning(at.place("fields"), "`fields` has no effect: this output always gets all fields", "remove it");
 }
 
 std::pair<std::string, std::string> name_and_value(const std::string& text, char separator) {
@@ -102,13 +104,11 @@ std::vector<Key<HttpUpstream>> http_keys() {
       texts("labels", &HttpUpstream::labels,
             "With format = \"loki\": labels of all events. Each event also has the labels category and site.")
           .like("[\"env=production\"]"),
-      texts("fields", &HttpUpstream::fields,
-            "Fields of events to send as labels, members or attributes: stream, namespace, pod, container, host, "
-            "program, severity.")
+      texts(
+          "fields", &HttpUpstream::fields,
+          "With format = \"loki\": parts of the context that are labels instead of structured metadata: node, stream, "
+          "namespace, pod, container, image, host, program, severity.")
           .like("[\"stream\", \"pod\"]"),
-      flag("safe_mapping", &HttpUpstream::safe_mapping,
-           "With format = \"elasticsearch\": make valid index names of {category}, {site} and {node}, and send the "
-           "payload of an envelope as the text `message`, so that one index takes JSON and text."),
       texts(
           "otlp_records", &HttpUpstream::otlp_records,
           "With format = \"otlp\": patterns for categories that hold only records of an OTLP input. Needed for records "
@@ -132,8 +132,6 @@ void check_http_upstream(const Upstream& upstream, const At& at, Diagnostics& ou
       out.error(at.item("labels", i), "`labels` must have texts like \"env=production\"");
   if (!http.labels.empty() && http.format != PostFormat::loki)
     out.error(at.place("labels"), "`upstream.labels` is for `format = \"loki\"`");
-  if (http.safe_mapping && http.format != PostFormat::elasticsearch)
-    out.error(at.place("safe_mapping"), "`upstream.safe_mapping` is for `format = \"elasticsearch\"`");
   if (!http.otlp_records.empty() && http.format != PostFormat::otlp)
     out.error(at.place("otlp_records"), "`upstream.otlp_records` is for `format = \"otlp\"`");
   check_event_fields(upstream, at, out);

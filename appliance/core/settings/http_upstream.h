@@ -23,7 +23,6 @@ struct HttpUpstream {
   std::vector<std::string> labels;        // "name=value"
   std::vector<std::string> fields;        // names of the fields of events that are sent
   std::vector<std::string> otlp_records;  // masks of categories
-  bool safe_mapping = false;
   Bytes batch_max{1_MiB};
   Duration batch_interval = 1s;
   bool operator==(const HttpUpstream&) const = default;

@@ -16,7 +16,7 @@ inline std::optional<Bytes> message_max_of(const Upstream& upstream) {
     case Protocol::s3:
       return std::nullopt;
     case Protocol::syslog:
-      return Bytes{64_KiB};  // the default limit of syslog-ng
+      return Bytes{8000};  // just below the default limit of rsyslog
     default:
       return Bytes{1'000'000};  // just below the default limit of Kafka
   }

@@ -15,8 +15,13 @@ struct DeletedKey {
   std::string_view behaviour;
 };
 constexpr std::string_view kOldestFirst = "the oldest lines of a category are always sent first";
-constexpr std::array kDeletedKeys{DeletedKey{"upstream", "live_ratio", kOldestFirst},
-                                  DeletedKey{"upstream", "live_share", kOldestFirst}};
+constexpr std::array kDeletedKeys{
+    DeletedKey{"upstream", "live_ratio", kOldestFirst},
+    DeletedKey{"upstream", "live_share", kOldestFirst},
+    DeletedKey{"route", "origin", "events always carry the name of their node and the path of their file"},
+    DeletedKey{"agent.category", "multiline_newlines", "outputs that can carry a newline always get the original text"},
+    DeletedKey{"upstream", "safe_mapping", "index names are always valid, and the event is always the text `message`"},
+    DeletedKey{"upstream", "header", "a syslog message always has the priority, time, host and program of its event"}};
 
 void remove_key(Value& table, const DeletedKey& key, Diagnostics& out) {
   const Entry* const entry = table.find(key.name);

@@ -95,6 +95,16 @@ void check_s3_headers(const std::vector<std::string>& headers, const At& at, Dia
   }
 }
 
+Key<S3Upstream> layout_key() {
+  Key<S3Upstream> key = choice<S3Upstream, bucket::Layout, bucket::Layout>(
+      "layout", &S3Upstream::layout, {{"classic", bucket::Layout::classic}, {"sql", bucket::Layout::sql}},
+      "Keys of new objects in a bucket; required for S3. sql: the folders posthouse_category= and posthouse_date=, "
+      "which SQL engines read as partitions. classic: the folders category=, date= and writer=, which hide members of "
+      "the events with these names. `posthouse events` reads both.");
+  key.show = [show = std::move(key.show)](const S3Upstream& row) { return row.bucket.empty() ? "" : show(row); };
+  return std::move(key).like("\"sql\"");
+}
+
 }  // namespace
 
 std::vector<Key<S3Upstream>> s3_keys() {
@@ -109,12 +119,7 @@ std::vector<Key<S3Upstream>> s3_keys() {
            "File in the format of ~/.aws/credentials, which is read for each S3 request. Without it, username, "
            "password and token are the access key id, the secret key and the session token.")
           .like("\"/etc/posthouse/s3.credentials\""),
-      choice<S3Upstream, bucket::Layout, bucket::Layout>(
-          "layout", &S3Upstream::layout, {{"classic", bucket::Layout::classic}, {"sql", bucket::Layout::sql}},
-          "Keys of new objects in a bucket. sql: the folders posthouse_category= and posthouse_date=, which SQL "
-          "engines "
-          "read as partitions. classic: the folders category=, date= and writer=, which hide members of the events "
-          "with these names. `posthouse events` reads both."),
+      layout_key(),
   };
 }
 
@@ -124,6 +129,10 @@ void check_s3_upstream(Upstream& upstream, const At& at, Diagnostics& out) {
   if (!at.has("batch_max")) (*upstream.http).batch_max = 16_MiB;
   if (!at.has("batch_interval")) (*upstream.http).batch_interval = 30s;
   if (upstream.compress == LinkCompress::automatic) upstream.compress = LinkCompress::zstd;
+  // A new default would move the objects away from the folders that the policies of a bucket name.
+  if (!at.has("layout"))
+    out.unsafe(at.place("bucket"), "`layout` is missing, and \"classic\" hides members of the events in SQL",
+               R"(write `layout = "sql"` for a new bucket, or `layout = "classic"` to keep the present keys)");
   check_s3_names(*upstream.s3, at, out);
   check_s3_addresses(upstream, at, out);
   check_s3_login(upstream, at, out);

@@ -130,10 +130,6 @@ const Table<AgentCategory>& agent_category_table() {
           size("multiline_bytes", &AgentCategory::multiline_bytes, 1_KiB, 256_KiB, "Maximum size of an event."),
           duration("multiline_timeout", &AgentCategory::multiline_timeout, 100ms, std::chrono::hours(1),
                    "An event at the end of a file is complete if the file does not grow for this time."),
-          flag<AgentCategory, bool>(
-              "multiline_newlines", &AgentCategory::multiline_newlines,
-              "Give the original text of an event with several lines to envelopes, Loki, Elasticsearch, OTLP, Kafka "
-              "and MQTT. Outputs of plain lines still get the escaped form. Also applies to records of Docker."),
           encoding_key(&AgentCategory::encoding,
                        "raw: lines are delivered as they are. The other values convert them to UTF-8, and remove a "
                        "byte order mark and the carriage return of a line end. A byte order mark at the beginning of "
@@ -419,8 +415,6 @@ const Table<Route>& route_table() {
               "How MQTT messages of this route become lines. Default: the format of "
               "[[receiver.category]].")
               .like("\"json\""),
-          flag("origin", &Route::origin,
-               "Events that enter here carry the name of this node and the path of their source file, for envelopes."),
           text("time_key", &Route::time_key,
                "Member of JSON lines that has their own time: RFC 3339, or seconds, milliseconds, microseconds or "
                "nanoseconds since 1970. It applies where the lines enter, from files or from an [[input]].")

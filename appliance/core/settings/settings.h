@@ -95,7 +95,6 @@ struct Route {
   Spool spool;
   std::string category;  // for events made from MQTT messages; never empty after parse(); default: the route's name
   std::optional<MessageFormat> format;
-  bool origin = false;
   std::vector<filter::Rule> filters{};
   uint32_t priority = 0;
   std::string time_key{};                 // member of JSON lines that has their time; empty: none

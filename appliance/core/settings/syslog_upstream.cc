@@ -10,10 +10,6 @@ std::vector<Key<SyslogUpstream>> syslog_keys() {
           "framing", &SyslogUpstream::framing, {{"octets", SyslogFraming::octets}, {"newline", SyslogFraming::newline}},
           "How a syslog server finds the end of a message. octets: its length comes first, and the header is that of "
           "RFC 5424. newline: it ends with a newline, and the header is that of RFC 3164."),
-      choice<SyslogUpstream, SyslogHeader, SyslogHeader>(
-          "header", &SyslogUpstream::header, {{"node", SyslogHeader::node}, {"event", SyslogHeader::event}},
-          "Header of syslog messages. node: user.info, with the node and the time at which the event entered. event: "
-          "the event's own priority, time, host and program, as far as it has them."),
   };
 }
 

@@ -10,10 +10,8 @@ template <class Row>
 struct Key;
 
 enum class SyslogFraming : uint8_t { octets, newline };
-enum class SyslogHeader : uint8_t { node, event };
 struct SyslogUpstream {
   SyslogFraming framing = SyslogFraming::octets;
-  SyslogHeader header = SyslogHeader::node;
   bool operator==(const SyslogUpstream&) const = default;
 };
 

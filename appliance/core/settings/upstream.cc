@@ -149,7 +149,7 @@ Key<Upstream> message_max_key() {
       size("message_max", &Upstream::message_max, 1_KiB, 64_MiB,
            "Maximum size of one event; a larger one becomes a dead letter. For Kafka it also limits a batch of "
            "records, and must not exceed max.message.bytes of the topics. Syslog splits a larger message instead, by "
-           "default above 64 KiB. HTTP, LSD and S3 have no limit by default.");
+           "default above 8,000 bytes. HTTP, LSD and S3 have no limit by default.");
   key.show = [](const Upstream& row) {
     const std::optional<Bytes> limit = message_max_of(row);
     return limit ? in_quotes(format_size(*limit)) : std::string();
@@ -360,7 +360,6 @@ const std::vector<KeyUse>& key_uses() {
       {"format", {http}},
       {"headers", {http, s3}},
       {"labels", {http}},
-      {"safe_mapping", {http}},
       {"otlp_records", {http}},
       {"fields", {http, s3}},
       {"batch_max", {http, s3}},
@@ -373,7 +372,6 @@ const std::vector<KeyUse>& key_uses() {
       {"sasl", {kafka}},
       {"message_max", {lsd, http, kafka, syslog, s3}},
       {"framing", {syslog}},
-      {"header", {syslog}},
       {"bucket", {s3}},
       {"prefix", {s3}},
       {"region", {s3}},

@@ -97,13 +97,14 @@ Outcome parse_output(const std::string& protocol, const std::string& address, co
 }
 
 TEST(S3Upstream, has_defaults_of_its_own_and_names_each_mistake) {
-  const std::string login = "username = 'a'\npassword = 'b'\n", keys = login + "bucket = 'b'\n";
+  const std::string login = "username = 'a'\npassword = 'b'\n", keys = login + "bucket = 'b'\nlayout = 'sql'\n";
   const Upstream aws = parse_output("s3", "https://s3.amazonaws.com", keys).settings.value().upstreams[0];
   EXPECT_TRUE(aws.envelope && aws.compress == LinkCompress::zstd && !*aws.s3->path_style);
   EXPECT_THAT(parse_output("s3", "https://store/b", keys).to_string("f"), HasSubstr("has no path"));
   EXPECT_THAT(parse_output("s3", "http://store", keys).to_string("f"), HasSubstr("without TLS"));
   const std::pair<std::string, std::string> mistakes[] = {
       {login, "name of a bucket"},
+      {login + "bucket = 'b'", "`layout` is missing"},
       {login + "bucket = 's3://b'", "name of a bucket"},
       {login + "bucket = 'b'\nheaders = ['Content-MD5: a']", "itself"},
       {login + "bucket = 'b'\nheaders = ['a: 1', 'A: 2']", "twice"},

@@ -27,10 +27,33 @@ using Outcome = port::KafkaReport::Outcome;
 using Properties = std::vector<std::pair<const char*, std::string>>;
 
 constexpr size_t kReportsPerTurn = 16'384;
-constexpr size_t kRecordOverhead = 64;  // in a batch, with the header posthouse-id
-constexpr int kLogError = 3;            // the level up to which a log entry also is an error event
+constexpr int kLogError = 3;  // the level up to which a log entry also is an error event
 constexpr int kRetentionTimeoutMs = 5000;
 constexpr Duration kCreatorLife = 1min;  // as long as a login may take
+
+rd_kafka_headers_t* headers_of(const port::KafkaRecord& record) {
+  rd_kafka_headers_t* const headers = rd_kafka_headers_new(record.context.size() + 2);
+  const auto add = [headers](ByteView name, ByteView value) {
+    rd_kafka_header_add(headers, name.data(), std::ssize(name), value.data(), std::ssize(value));
+  };
+  add("posthouse-id", record.id);
+  if (record.original_time) add("posthouse-time", to_rfc3339(*record.original_time));
+  for (const port::KafkaHeader& header : record.context) add(header.name, header.value);
+  return headers;
+}
+
+/// Returns about the size of a record in its batch.
+size_t batch_bytes_of(const rd_kafka_message_t& message) {
+  constexpr size_t kRecordRest = 8, kHeaderRest = 2;
+  size_t bytes = kRecordRest + message.key_len + message.len, size = 0;
+  rd_kafka_headers_t* headers = nullptr;
+  if (rd_kafka_message_headers(&message, &headers) != RD_KAFKA_RESP_ERR_NO_ERROR) return bytes;
+  const char* name = nullptr;
+  const void* value = nullptr;
+  for (size_t i = 0; rd_kafka_header_get_all(headers, i, &name, &value, &size) == RD_KAFKA_RESP_ERR_NO_ERROR; ++i)
+    bytes += kHeaderRest + ByteView(name).size() + size;
+  return bytes;
+}
 
 Outcome outcome_of(rd_kafka_resp_err_t error) {
   switch (error) {
@@ -292,15 +315,14 @@ class KafkaClient::Producer final : public port::KafkaProducer {
     if (!topic) return report_of(record.tag, RD_KAFKA_RESP_ERR_TOPIC_EXCEPTION, false);
     // A value without an address would be null, which deletes its key in a compacted topic.
     char* const value = const_cast<char*>(record.value.empty() ? "" : record.value.data());
-    const std::string time = record.original_time ? to_rfc3339(*record.original_time) : "";
+    rd_kafka_headers_t* const headers = headers_of(record);
     const rd_kafka_resp_err_t error = rd_kafka_producev(
         handle_, RD_KAFKA_VTYPE_RKT, topic, RD_KAFKA_VTYPE_MSGFLAGS, RD_KAFKA_MSG_F_COPY, RD_KAFKA_VTYPE_VALUE, value,
         record.value.size(), RD_KAFKA_VTYPE_KEY, record.key.empty() ? nullptr : record.key.data(), record.key.size(),
-        RD_KAFKA_VTYPE_HEADER, "posthouse-id", record.id.data(), static_cast<ssize_t>(record.id.size()),
-        RD_KAFKA_VTYPE_TIMESTAMP, int64_t{to_unix_ms(record.time)}, RD_KAFKA_VTYPE_OPAQUE, record.tag,
-        time.empty() ? RD_KAFKA_VTYPE_END : RD_KAFKA_VTYPE_HEADER, "posthouse-time", time.data(), std::ssize(time),
-        RD_KAFKA_VTYPE_END);
+        RD_KAFKA_VTYPE_HEADERS, headers, RD_KAFKA_VTYPE_TIMESTAMP, int64_t{to_unix_ms(record.time)},
+        RD_KAFKA_VTYPE_OPAQUE, record.tag, RD_KAFKA_VTYPE_END);
     if (error == RD_KAFKA_RESP_ERR_NO_ERROR) return std::nullopt;
+    rd_kafka_headers_destroy(headers);  // the library owns them only after a success
     if (is_unknown_topic(error)) create(record.topic);
     return report_of(record.tag, error, false);
   }
@@ -387,7 +409,7 @@ class KafkaClient::Producer final : public port::KafkaProducer {
     size_t bytes = 0;
     while (const rd_kafka_message_t* message = rd_kafka_event_message_next(event)) {
       batch.push_back(message);
-      bytes += message->key_len + message->len + kRecordOverhead;
+      if (message->err != RD_KAFKA_RESP_ERR_NO_ERROR) bytes += batch_bytes_of(*message);
     }
     if (batch.empty()) return 0;
     const char* const topic = rd_kafka_topic_name(batch.front()->rkt);

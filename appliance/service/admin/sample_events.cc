@@ -81,7 +81,7 @@ SampleEvents read_as_lines(const Explanation& sample, const filter::Filter& filt
   }
   for (const agent::DecodedLines::Line& each : decoded.lines) {
     const std::string text(each.text);
-    const bool escaped = agent::gets_escapes(text, joins, reading.multiline_newlines);
+    const bool escaped = agent::gets_escapes(text, joins);
     const filter::Filter::Outcome outcome = agent::line_of(text, &filter, escaped);
     const bool masked = outcome.masked != agent::line_of(text, nullptr, escaped).masked;
     out.events.push_back({outcome.masked.value_or(text), outcome.dropped_by, masked});

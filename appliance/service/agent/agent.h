@@ -74,7 +74,6 @@ struct CategoryOptions {
   std::shared_ptr<const Multiline> multiline;  // null: a line is an event
   Encoding encoding = Encoding::raw;
   LogFormat format = LogFormat::lines;
-  bool newlines = false;  // outputs reverse the escapes of events with several lines
 };
 
 /// Descriptors of deleted files with waiting lines, by generation.

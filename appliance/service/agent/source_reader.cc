@@ -9,6 +9,7 @@
 #include "codec/event/passed_over.h"
 #include "core/agent/copy_frame.h"
 #include "core/agent/line_encoding.h"
+#include "service/agent/conversions.h"
 #include "service/agent/ledger.h"
 #include "service/agent/share_delays.h"
 
@@ -260,6 +261,8 @@ event::Block SourceReader::head_of(const Cursor& c, event::Block head) const {
   if (g.settings.route && !g.settings.route->node_name.empty()) {
     head.node_name = g.settings.route->node_name;
     head.file = g.settings.shown_path;
+    if (const Conversion* const rules = g.settings.conversion; rules && rules->filter)
+      head.file = rules->filter->mask(head.file).masked.value_or(head.file);
   }
   return head;
 }

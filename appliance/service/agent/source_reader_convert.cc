@@ -52,7 +52,6 @@ SourceReader::Outcome SourceReader::read_converted(Cursor& c, port::File& file, 
   SourceBytes source{.position = c.read, .encoding = reading.encoding, .line_max = parts_.options.line_max.value};
   const Multiline* const multiline = g.settings.options ? g.settings.options->multiline.get() : nullptr;
   PackOptions packing{.multiline = multiline != nullptr,
-                      .newlines = g.settings.options && g.settings.options->newlines,
                       .bytes_max = std::clamp(bytes_max, kReadMin, limits::kBlockBytesMax),
                       .until = reading.until,
                       .dropped_apart = c.source == nullptr,

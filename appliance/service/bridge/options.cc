@@ -99,6 +99,7 @@ Result<std::unique_ptr<UpstreamOutput>> open_bridge_output(const OutputContext& 
   for (auto& [route, messages] : options.messages) {
     messages.envelope = context.envelopes();
     messages.clock = context.clock;
+    messages.here = context.here();
   }
   options.login = [login = from.login, read = context.read_secret]() -> Result<bridge::Login> {
     bridge::Login out;

@@ -36,7 +36,10 @@ bridge::Message message_of(const event::Block& block, size_t offset, const Messa
   bridge::Message out{.payload = options.envelope ? envelope::mqtt_payload(block, offset, *options.envelope)
                                                   : event::original_slice(block, offset),
                       .qos_max = std::min(options.qos.value_or(std::max<uint8_t>(block.qos, 1)), options.qos_max)};
-  if (block.kind != event::BlockKind::message) return out;
+  if (block.kind != event::BlockKind::message) {
+    if (!options.envelope) out.properties = envelope::mqtt_properties(block, offset, options.here);
+    return out;
+  }
   const Age age = age_of(block, options.clock, loop.now(), loop.wall_now());
   const auto left = remaining_expiry(block, age.time);  // plus one
   out.retain = block.retain;

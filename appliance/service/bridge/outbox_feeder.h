@@ -21,6 +21,7 @@ struct MessageOptions {
   uint8_t qos_max = 2;
   std::optional<envelope::Here> envelope{};  // nullopt: payloads stay as they are
   const ElapsedClock* clock = nullptr;
+  envelope::Here here{};
 };
 
 class OutboxFeeder final : public DeliveryTarget {

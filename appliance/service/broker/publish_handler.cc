@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "base/log.h"
+#include "codec/event/source.h"
 #include "codec/mqtt/retained_refusal.h"
 #include "codec/mqtt/text.h"
 
@@ -213,15 +214,18 @@ void PublishHandler::tap(ClientConnection& connection, uint16_t packet_id, const
                          RetainedPlace place) {
   const bool stored = view.qos == 2 && connection.client->durable;
   const session::MessagePtr message = stored ? storable() : outgoing_.share();
+  port::Message event = event_of(*message, context_.loop.now());
+  const session::Session& publisher = *connection.client->session;
+  event.publisher.source =
+      event::encode_source({.user = publisher.owner().username, .client_id = publisher.client_id()});
   if (view.qos == 0) {
     router_.route(outgoing_, connection.client);
-    return context_.tap->take(event_of(*message, context_.loop.now()), {}, [this](Result<> result) {
+    return context_.tap->take(std::move(event), {}, [this](Result<> result) {
       if (!result) context_.loop.post([this] { context_.counters.dropped_tap_failed.add(); });
     });
   }
   const uint64_t uid = connection.client->uid;
   port::WriteBatch with;
-  port::Message event = event_of(*message, context_.loop.now());
   if (connection.version() != mqtt::Version::v5) {
     if (!connection.unseen.tap_refused) connection.unseen.tap_refused = std::make_shared<bool>(false);
     event.publisher.refused = connection.unseen.tap_refused;

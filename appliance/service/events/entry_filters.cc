@@ -15,10 +15,10 @@ constexpr char kFilterCountVersion = stored::version("filter_count");
 
 Result<std::unique_ptr<EntryFilters>> EntryFilters::open(const settings::Settings& settings, port::KeyedStore& store) {
   auto out = std::make_unique<EntryFilters>();
+  out->node_name_ = settings.node.name;
   for (const settings::Route& from : settings.routes) {
     Route& route = out->routes_->emplace_back();
     route.key = stored::prefix("filter_count") + from.name;
-    if (from.origin) route.node_name = settings.node.name;
     PH_ASSIGN(const auto stored, store.get(route.key));
     if (stored && stored->starts_with(kFilterCountVersion))
       route.next = route.durable = Reader(ByteView(*stored).substr(1)).varint();

@@ -57,19 +57,19 @@ class EntryFilters {
   uint64_t dropped(size_t route) const { return (*routes_)[route].durable; }
   /// Returns the number of events with a mask overrun (filter.h) since open().
   uint64_t mask_overruns() const { return mask_overruns_; }
-  /// Returns the name of this node if the events of the route carry it; otherwise an empty text.
-  const std::string& node_name(size_t route) const { return (*routes_)[route].node_name; }
+  /// Returns the name of this node, which the events that enter here carry.
+  const std::string& node_name() const { return node_name_; }
 
  private:
   struct Route {
     std::string key;
-    std::string node_name;
     std::shared_ptr<const filter::Filter> filter;  // null: the route has none
     std::unique_ptr<intake::BlockGate> gate;
     uint64_t durable = 0;
     uint64_t next = 0;  // with the commits that have not ended
   };
   std::shared_ptr<std::vector<Route>> routes_ = std::make_shared<std::vector<Route>>();
+  std::string node_name_;
   uint64_t mask_overruns_ = 0;
   OnDropped on_dropped_;
 };

@@ -42,7 +42,7 @@ std::optional<LineWriter::Obstacle> LineWriter::obstacle(const std::string& cate
   return std::nullopt;
 }
 
-event::Block LineWriter::make_block(const Lines& lines, size_t route) {
+event::Block LineWriter::make_block(const Lines& lines, const std::string& source) {
   if (streams_.size() >= limits::kCategoriesMax && !streams_.contains(lines.category)) streams_.clear();
   Stream& stream = streams_[lines.category];
   if (stream.end == 0) stream.id = loop_.random().stream_id();
@@ -55,7 +55,8 @@ event::Block LineWriter::make_block(const Lines& lines, size_t route) {
   // An arrival stands for a second of lines, so it replaces only a time that is further off.
   if (!lines.arrivals.empty() && block.accepted_at - lines.arrivals.front().at > 1s)
     block.accepted_at = lines.arrivals.front().at;
-  block.node_name = filters_.node_name(route);
+  block.node_name = filters_.node_name();
+  block.file = source;
   block.payload = lines.text;
   if (lines.table && lines.table->has_details()) block.table = lines.table;
   return block;
@@ -77,7 +78,8 @@ void LineWriter::write(const std::vector<Lines>& lines, port::WriteBatch entries
     const std::string& time_key = settings_.routes[route].time_key;
     for (const Lines& arrived : intake::by_arrival(part))
       for (const Lines& each : time_key.empty() ? std::vector{arrived} : intake::with_member_times(arrived, time_key))
-        log ? append_lines(routes_[route], make_block(each, route)) : files_->append(make_block(each, route));
+        log ? append_lines(routes_[route], make_block(each, part.source))
+            : files_->append(make_block(each, part.source));
     commit::Participant* place = log;
     if (!log) {
       place = files_;
@@ -109,7 +111,8 @@ void LineWriter::add_letters(const Refused& refused, std::vector<port::DeadLette
                    .id = {self_, loop_.random().stream_id(), 0, lines.text.size()},
                    .events = lines.count,
                    .accepted_at = loop_.wall_now(),
-                   .node_name = filters_.node_name(index),
+                   .node_name = filters_.node_name(),
+                   .file = lines.source,
                    .payload = lines.text,
                    .table = lines.table};
   for (size_t first = 0, last = 0; first < lines.text.size(); first = last) {

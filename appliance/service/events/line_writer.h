@@ -62,7 +62,7 @@ class LineWriter {
     StreamId id;
     uint64_t end = 0;
   };
-  event::Block make_block(const Lines& lines, size_t route);
+  event::Block make_block(const Lines& lines, const std::string& source);
   void add_letters(const Refused& refused, std::vector<port::DeadLetter>& to);
 
   const NodeId self_;

@@ -246,6 +246,7 @@ void MqttTarget::take_from(Piece& piece) {
     slice_.push_back({.topic = piece.topic,
                       .payload = line,
                       .qos = 1,
+                      .properties = envelope_ ? std::string() : envelope::mqtt_properties(block, piece.offset, here_),
                       .stream = batch_->stream,
                       .position = position,
                       .part = part,

@@ -53,22 +53,24 @@ std::optional<Instant> Tap::Waiting::part_done(const Result<>& part) {
   return earliest;
 }
 
-bool Tap::filter(size_t route, Unmasked& message, event::Block& block, EntryFilters::Dropped& dropped) const {
-  block.payload = message.payload;
-  if (message.properties) block.properties = *std::exchange(message.properties, std::nullopt);
-  if (!filters_ || !filters_->filter_of(route)) return true;
-  if (auto masked = intake::masked_properties(*filters_->filter_of(route), block.properties))
-    message.properties = std::exchange(block.properties, std::move(*masked));
-  return filters_->filter_message(route, routes_[route].category, block.payload, dropped);
+std::optional<event::Block> Tap::filtered(size_t route, event::Block message, EntryFilters::Dropped& dropped) const {
+  message.category = routes_[route].category;
+  if (!filters_ || !filters_->filter_of(route)) return message;
+  if (!filters_->filter_message(route, message.category, message.payload, dropped)) return std::nullopt;
+  intake::mask_context(*filters_->filter_of(route), message);
+  return message;
 }
 
-/// Takes the topic and the properties from the message, and leaves its payload.
+/// Takes the texts from the message.
 event::Block Tap::head_of(port::Message& message) const {
   event::Block block;
   block.kind = event::BlockKind::message;
   block.id.origin = self_;
   block.events = 1;
   block.accepted_at = loop_.wall_now();
+  if (filters_) block.node_name = filters_->node_name();
+  block.file = std::move(message.publisher.source);
+  block.payload = message.payload;
   block.topic = std::move(message.topic);
   block.qos = message.qos;
   block.retain = message.retain;
@@ -84,13 +86,9 @@ std::optional<event::Block> Tap::block_of(size_t route, port::Message message) c
   if (std::ranges::count(match_(message.topic), route) == 0 ||
       message.topic.size() + message.properties.size() + message.payload.size() > kMessageMax)
     return std::nullopt;
-  event::Block block = head_of(message);
   EntryFilters::Dropped not_counted;  // they were counted when the message was published
-  Unmasked unmasked{message.payload};
-  if (!block.stamp || !filter(route, unmasked, block, not_counted)) return std::nullopt;
-  if (filters_) block.node_name = filters_->node_name(route);
-  block.category = routes_[route].category;
-  return block;
+  auto block = filtered(route, head_of(message), not_counted);
+  return block && block->stamp ? block : std::nullopt;
 }
 
 void Tap::take(port::Message message, port::WriteBatch with, std::move_only_function<void(Result<>)> done) {
@@ -133,14 +131,15 @@ void Tap::take(port::Message message, port::WriteBatch with, std::move_only_func
   FarParts far;
   bool copied = false;
   EntryFilters::Dropped dropped;
-  Unmasked unmasked{message.payload};
+  const uint8_t qos = block.qos;
+  const size_t bytes =
+      matching.size() * (kMessageCost + block.topic.size() + block.properties.size() + block.payload.size());
   for (size_t i : matching) {
     TapRoute& route = routes_[i];
-    if (!filter(i, unmasked, block, dropped)) continue;
-    if (filters_) block.node_name = filters_->node_name(i);
-    copied = copied || (route.copied && block.qos > 0);
-    block.category = route.category;
-    uint64_t sequence = route.log->append(Slice(event::encode(block)), 1, block.accepted_at);
+    const auto stored = filtered(i, i == matching.back() ? std::exchange(block, {}) : block, dropped);
+    if (!stored) continue;
+    copied = copied || (route.copied && qos > 0);
+    uint64_t sequence = route.log->append(Slice(event::encode(*stored)), 1, stored->accepted_at);
     needs.push_back(route.log);
     if (!route.far) continue;
     ++waiting->parts;
@@ -153,8 +152,6 @@ void Tap::take(port::Message message, port::WriteBatch with, std::move_only_func
     if (earlier && earlier->parts > 0) ++(earlier->next = waiting)->parts;
   }
   if (!far.empty() && !far_key.empty()) with.put(far_key, encode(far));
-  const size_t bytes =
-      matching.size() * (kMessageCost + block.topic.size() + block.properties.size() + message.payload.size());
   auto counted = dropped.empty() ? nullptr : filters_->count(std::move(dropped), with);
   waiting_bytes_ += bytes;
   ++writing_;
@@ -175,10 +172,10 @@ void Tap::take(port::Message message, port::WriteBatch with, std::move_only_func
     else
       committer_.copies().wait([waiting] { waiting->part_done({}); });
   };
-  if (block.qos == 1)
+  if (qos == 1)
     return committer_.request_shared(std::move(needs), std::move(with), std::move(committed), std::move(sharing));
   committer_.request(std::move(needs), std::move(with), std::move(committed),
-                     block.qos == 0 ? commit::Sync::later : commit::Sync::awaited);
+                     qos == 0 ? commit::Sync::later : commit::Sync::awaited);
 }
 
 bool Tap::pass_on(event::Block block, const std::string& topic, const std::string& route,
@@ -207,13 +204,11 @@ bool Tap::pass_on(event::Block block, const std::string& topic, const std::strin
   block.topic = topic;
   std::vector<commit::Participant*> needs;
   EntryFilters::Dropped dropped;
-  const Slice payload = block.payload;
-  Unmasked unmasked{payload};
   for (size_t i : takers) {
     seen_->mark(scope(routes_[i].name), kind, block.id, *marks);
-    if (!filter(i, unmasked, block, dropped)) continue;
-    block.category = routes_[i].category;
-    routes_[i].log->append(Slice(event::encode(block)), 1, block.accepted_at);
+    const auto stored = filtered(i, block, dropped);
+    if (!stored) continue;
+    routes_[i].log->append(Slice(event::encode(*stored)), 1, block.accepted_at);
     needs.push_back(routes_[i].log);
   }
   port::WriteBatch entries;

@@ -114,13 +114,8 @@ class Tap {
 
  private:
   event::Block head_of(port::Message& message) const;
-  /// Sets the payload that the route stores. Returns false if the route drops the message.
-  /// The parts of a message that the filters of each route get.
-  struct Unmasked {
-    const Slice& payload;
-    std::optional<std::string> properties{};  // only while the block has masked ones
-  };
-  bool filter(size_t route, Unmasked& message, event::Block& block, EntryFilters::Dropped& dropped) const;
+  /// Returns the message as the route stores it; nullopt if the route drops it.
+  std::optional<event::Block> filtered(size_t route, event::Block message, EntryFilters::Dropped& dropped) const;
   void forget_far(const std::string& route, uint64_t sequence, const std::shared_ptr<Waiting>& waiting,
                   const Result<>& why);
   bool is_far(const std::string& route, uint64_t sequence) const;

@@ -12,6 +12,8 @@
 #include "base/log.h"
 #include "base/mask.h"
 #include "base/saved_text.h"
+#include "codec/event/source.h"
+#include "core/intake/block_gate.h"
 #include "core/intake/content_encoding.h"
 #include "core/intake/errors.h"
 #include "core/security/password.h"
@@ -333,6 +335,8 @@ std::optional<Refusal> RequestServer::place(Posted& posted, const Reasons& lette
     if (left_out) posted.left_out += lines->count;
     const auto apply = bad ? content.filter_letters : content.filter_lines;
     if (admission.filter && apply) apply(*admission.filter, *lines);
+    lines->source = event::encode_source({.peer = event::without_port(posted.exchange->peer().address)});
+    if (admission.filter) lines->source = intake::masked_source(*admission.filter, lines->source);
     if (!bad && !left_out)
       stored.push_back(std::move(*lines));
     else if (!lettered.contains(own) && lines->count > 0)

@@ -50,7 +50,7 @@ HttpUpstream::HttpUpstream(HttpUpstreamOptions options, port::Loop& on, port::Ne
   for (auto& server : options_.servers) {
     servers.push_back({server.endpoint.to_string()});
     const size_t query = server.target.find('?');
-    if (options_.body.safe_mapping && server.target.find("{category}") < query)
+    if (options_.body.format == post::Format::elasticsearch && server.target.find("{category}") < query)
       names_.emplace(options_.name, post::index_name);
     else if (!names_ && server.target.find("{category}", query) != std::string::npos)
       names_.emplace(options_.name, post::query_name);
@@ -153,7 +153,7 @@ http::Request HttpUpstream::head_of(const Delivery& delivery, const std::string&
   const std::string mapped = names_ ? names_->name_of(category) : std::string();
   const post::Values values{category, options_.body.site, options_.node, id, mapped};
   http::Request request{.method = "POST"};
-  if (options_.body.safe_mapping)
+  if (options_.body.format == post::Format::elasticsearch)
     request.target =
         post::fill_target(target, {mapped, post::index_name(values.site), post::index_name(values.node), id});
   else

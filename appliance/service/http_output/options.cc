@@ -74,7 +74,6 @@ Result<HttpUpstreamOptions> http_upstream_options(const settings::Settings& sett
   out.body.fields = from.http->fields;
   out.body.otlp_records = takes_only_otlp(settings) ? std::vector<std::string>{"*"} : from.http->otlp_records;
   out.body.envelopes = from.envelope;
-  out.body.safe_mapping = from.http->safe_mapping;
   for (const std::string& label : from.http->labels) out.body.labels.push_back(settings::name_and_value(label, '='));
   for (const std::string& header : from.http->headers) {
     auto [name, value] = settings::name_and_value(header, ':');

@@ -110,7 +110,8 @@ void KafkaUpstream::produce(Flight& flight) {
        ++flight.produced) {
     Record& next = flight.records[flight.produced];
     port::KafkaRecord record = writer_.record_of(next.event, flight.name);
-    const size_t size = record.key.size() + record.value.size() + record.id.size() + kRecordOverhead;
+    const size_t size =
+        record.key.size() + record.value.size() + record.id.size() + record.context_bytes() + kRecordOverhead;
     if (size > batch_bytes) {
       next.outcome = post::Outcome::invalid;
       continue;

@@ -5,6 +5,7 @@
 
 #include "base/fill_template.h"
 #include "base/hashed_name.h"
+#include "codec/event/event_time.h"
 #include "codec/event/line_table.h"
 #include "codec/event/original_text.h"
 
@@ -32,6 +33,16 @@ std::string RecordWriter::topic_of(const event::Block& block) const {
   return kafka_topic_name(fill(options_.topic, block));
 }
 
+/// The own time is a header and not the timestamp, because Kafka would delete the lines of an old log at once.
+void RecordWriter::set_context(const event::Block& block, const event::Details& details) {
+  envelope::Context(block, options_.here, details.fields)
+      .for_each([this](const envelope::PartRow& row, ByteView value) { headers_.push_back({row.header, value}); });
+  if (!details.time_ns) return;
+  time_.clear();
+  event::append_time(time_, *details.time_ns);
+  headers_.push_back({envelope::kEventTimeHeader, time_});
+}
+
 port::KafkaRecord RecordWriter::record_of(const post::Piece& event, const std::string& topic) {
   const event::Block& block = event.entry->block;
   if (entry_ != event.entry) {
@@ -55,7 +66,9 @@ port::KafkaRecord RecordWriter::record_of(const post::Piece& event, const std::s
     envelope_->append(value_, event.offset);
     value = value_;
   }
-  return {topic, key_, value, id_, block.accepted_at};
+  headers_.clear();
+  if (!options_.envelopes) set_context(block, details);
+  return {.topic = topic, .key = key_, .value = value, .id = id_, .time = block.accepted_at, .context = headers_};
 }
 
 }  // namespace ph::relay

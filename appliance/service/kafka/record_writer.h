@@ -1,10 +1,12 @@
-// RecordWriter: makes the topic, key, value and identity of the Kafka record of an event. Pure.
+// RecordWriter: makes the topic, key, value and headers of the Kafka record of an event. Pure.
 #pragma once
 
 #include <functional>
 #include <optional>
 #include <string>
+#include <vector>
 
+#include "codec/event/line_table.h"
 #include "core/delivery/request.h"
 #include "core/envelope/envelope.h"
 #include "port/kafka.h"
@@ -36,6 +38,7 @@ class RecordWriter {
 
  private:
   std::string fill(const std::string& text, const event::Block& block) const;
+  void set_context(const event::Block& block, const event::Details& details);
 
   const RecordOptions options_;
   const post::Entry* entry_ = nullptr;  // of the last record; the next five members belong to it
@@ -46,6 +49,8 @@ class RecordWriter {
   std::optional<envelope::Envelope> envelope_;
   std::string id_;
   std::string value_;
+  std::string time_;
+  std::vector<port::KafkaHeader> headers_;
 };
 
 }  // namespace ph::relay

@@ -7,6 +7,7 @@
 #include "base/log.h"
 #include "base/stored_records.h"
 #include "codec/event/block.h"
+#include "codec/event/source.h"
 #include "codec/lsd/frames.h"
 #include "core/security/peer_network.h"
 #include "service/events/append_lines.h"
@@ -225,7 +226,9 @@ class LsdServer::Session : public port::ConnectionHandler, public std::enable_sh
     const size_t route = server_.options_.route_of(block.category);
     if (EntryFilters* const filters = server_.options_.filters) {
       filters->filter_lines(route, block.category, block.payload, block.events, request.dropped);
-      block.node_name = filters->node_name(route);
+      block.node_name = filters->node_name();
+      block.file = event::encode_source({.peer = event::without_port(peer())});
+      if (const auto& filter = filters->filter_of(route)) block.file = intake::masked_source(*filter, block.file);
     }
     if (block.events == 0) return;
     block.id = {server_.options_.self, server_.ingress_, server_.position_, server_.position_ + block.payload.size()};

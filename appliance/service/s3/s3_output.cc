@@ -145,7 +145,6 @@ S3Output::S3Output(const relay::OutputContext& context)
             .self = context.self,
             .node = context.settings.node.name,
             .envelopes = context.upstream.envelope,
-            .fields = context.upstream.http->fields,
             .stream_of = std::bind_front(&relay::RenewedIds::stream_of, &ids_),
             .level = context.level},
       connections_(context.upstream.connections),

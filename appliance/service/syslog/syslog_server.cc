@@ -5,6 +5,7 @@
 
 #include "base/log.h"
 #include "codec/event/category_template.h"
+#include "codec/event/source.h"
 #include "codec/proxy/header.h"
 #include "codec/syslog/framer.h"
 #include "core/intake/syslog_lines.h"
@@ -12,12 +13,6 @@
 
 namespace ph::relay {
 namespace {
-
-/// Returns "::1" for "[::1]:514".
-ByteView without_port(ByteView peer) {
-  peer = peer.substr(0, peer.rfind(':'));
-  return peer.starts_with('[') ? peer.substr(1, peer.size() - 2) : peer;
-}
 
 /// Makes a line and a category from each message, and adds them to the gate.
 class SyslogIntake {
@@ -237,7 +232,7 @@ class SyslogServer final : public LineServer {
     SyslogServer& server_;
     const uint64_t number_;
     const std::unique_ptr<port::Connection> connection_;
-    const std::string address_{without_port(connection_->peer().address)};
+    const std::string address_{event::without_port(connection_->peer().address)};
     syslog::Framer framer_;
     SyslogIntake::Sender sender_;
     const syslog::Framer::Receiver take_ = [this](const syslog::Piece& piece) { server_.intake_.take(piece, sender_); };
@@ -267,7 +262,7 @@ class SyslogServer final : public LineServer {
 
   void on_datagram(ByteView datagram, const std::string& from) {
     if (!admits(from)) return;
-    datagram_sender_.address = without_port(from);
+    datagram_sender_.address = event::without_port(from);
     syslog::split_message(datagram, line_max_,
                           [this](const syslog::Piece& piece) { intake_.take(piece, datagram_sender_); });
   }

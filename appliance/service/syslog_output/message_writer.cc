@@ -11,12 +11,14 @@
 #include "base/hashed_name.h"
 #include "base/json_text.h"
 #include "base/result.h"
+#include "base/utf8.h"
 #include "base/utf8_cut.h"
 #include "codec/event/event_time.h"
 #include "codec/event/line_table.h"
 #include "codec/event/original_text.h"
 #include "codec/event/otlp_hints.h"
 #include "codec/event/passed_nodes.h"
+#include "codec/event/source.h"
 #include "codec/json/scan.h"
 #include "codec/syslog/message.h"
 
@@ -26,6 +28,9 @@ namespace {
 using settings::SyslogFraming;
 
 constexpr size_t kHostMax = 255, kApplicationMax = 48;  // RFC 5424, section 6
+// 32473 is the enterprise number for documentation (RFC 5612), because the project has none of its own.
+constexpr ByteView kDataElement = "[posthouse@32473";
+constexpr size_t kParameterMax = 255;
 constexpr unsigned kSeverities = 8, kFacilities = 24;
 constexpr unsigned kCritical = 2, kError = 3, kWarning = 4, kInfo = 6, kDebug = 7;
 
@@ -46,12 +51,31 @@ std::string header_field(ByteView text, size_t size_max) {
 
 /// A server that expects newlines usually expects RFC 3164, too, and would take the version of RFC 5424 for the
 /// program. It therefore gets the older header with the newer time, which rsyslog also forwards.
-std::string text_of(const Header& header, SyslogFraming framing) {
+std::string text_of(const Header& header, SyslogFraming framing, ByteView data) {
   const unsigned priority = header.facility * kSeverities + header.severity;
   if (framing == SyslogFraming::newline)
     return fmt::format("<{}>{} {} {}: ", priority, header.time, header.host, header.application);
-  // No process id, message id or structured data.
-  return fmt::format("<{}>1 {} {} {} - - - ", priority, header.time, header.host, header.application);
+  // No process id or message id.
+  return fmt::format("<{}>1 {} {} {} - - {} ", priority, header.time, header.host, header.application, data);
+}
+
+/// Writes the context as structured data (RFC 5424, 6.3). A part that would exceed `size_max` is left out.
+void write_data(std::string& out, const envelope::Context& context, size_t size_max) {
+  out = kDataElement;
+  context.for_each([&](const envelope::PartRow& row, ByteView whole) {
+    if (row.syslog != envelope::InSyslog::data) return;
+    const size_t before = out.size();
+    const ByteView value = beginning(whole, kParameterMax);
+    const bool valid = is_utf8(value);
+    out.append(" ").append(row.name).append("=\"");
+    for (const char c : value) {
+      const auto byte = static_cast<unsigned char>(c);
+      if (c == '"' || c == '\\' || c == ']') out.push_back('\\');
+      out.push_back(byte < ' ' || (byte > '~' && !valid) ? '_' : c);
+    }
+    if ((out += '"').size() >= size_max) out.resize(before);
+  });
+  out.push_back(']');
 }
 
 std::optional<unsigned> number_below(ByteView text, unsigned limit) {
@@ -95,7 +119,8 @@ Header own_header(Header header, const post::Piece& one, const event::Details& d
     event::append_time(header.time, *details.time_ns);
     header.time.erase(header.time.size() - 4, 3);  // RFC 5424 permits microseconds
   }
-  if (!field("host").empty()) header.host = header_field(field("host"), kHostMax);
+  if (const ByteView host = field("host").empty() ? field(event::kPeerField) : field("host"); !host.empty())
+    header.host = header_field(host, kHostMax);
   if (!field("program").empty()) header.application = header_field(field("program"), kApplicationMax);
   if (!field("severity").empty())
     use_syslog_priority(header, field("severity"), one.line());
@@ -106,12 +131,35 @@ Header own_header(Header header, const post::Piece& one, const event::Details& d
   return header;
 }
 
-/// Returns the size of the header if the line is a message of the syslog input with format = "raw"; otherwise 0.
-size_t received_header_size(ByteView line, const event::Details& details) {
-  const ByteView severity = event::field_value(details.fields, "severity");
+/// The header of a message of the syslog input with format = "raw".
+struct ReceivedHeader {
+  std::string text;  // for the server
+  size_t size = 0;   // in the line
+};
+
+/// A received message leaves unchanged, because a SIEM has parsers for the headers of each vendor, and because a time
+/// without a zone has no other form. But a server attributes a message without a host to the node that has relayed it,
+/// so such a message gets its sender's address, as RFC 3164, 4.3.2 demands of a relay.
+std::optional<ReceivedHeader> received_header(ByteView line, ByteView fields, const Header& common) {
+  constexpr size_t kTraditionalTime = 15;  // "Jan  5 12:00:00"
+  const ByteView severity = event::field_value(fields, "severity"),
+                 peer = event::field_value(fields, event::kPeerField);
   const auto message = severity.empty() ? std::nullopt : syslog::parse(line);
-  if (!message || syslog::severity_name(*message) != severity) return 0;
-  return message->text.empty() ? line.size() : static_cast<size_t>(message->text.data() - line.data());
+  if (!message || syslog::severity_name(*message) != severity) return std::nullopt;
+  const size_t size = message->text.empty() ? line.size() : static_cast<size_t>(message->text.data() - line.data());
+  const size_t begin = line.starts_with('<') ? std::min(line.find('>') + 1, size) : 0;
+  std::string rest(line.substr(begin, size - begin));
+  if (message->host.empty() && !peer.empty()) {
+    const std::string host = header_field(peer, kHostMax);
+    const size_t time_end = rest.starts_with("1 ") ? rest.find(' ', 2) : std::string::npos;
+    if (time_end != std::string::npos && rest.compare(time_end, 3, " - ") == 0)
+      rest.replace(time_end + 1, 1, host);
+    else if (message->time.size() == kTraditionalTime && rest.starts_with(std::string(message->time) + ' '))
+      rest.insert(kTraditionalTime, " " + host);
+    else
+      rest.insert(0, common.time + " " + host + " ");
+  }
+  return ReceivedHeader{std::string(begin > 0 ? line.substr(0, begin) : "<13>") + rest, size};  // RFC 3164, 4.3.3
 }
 
 /// Servers end a message at a newline or a zero byte, so the rest of such a text could pose as another message.
@@ -136,9 +184,12 @@ std::string syslog_application_name(ByteView category) {
 }
 
 std::string SyslogMessageWriter::frames_of(const post::Request& request) const {
-  const bool own_headers = options_.format.header == settings::SyslogHeader::event;
   const SyslogFraming framing = options_.format.framing;
   std::string out, buffer;
+  envelope::ContextText data;
+  const auto write = [this](std::string& text, const envelope::Context& context) {
+    write_data(text, context, options_.message_max / 2);
+  };
   for (const post::Piece& piece : request.pieces) {
     const event::Block& block = piece.entry->block;
     // The node of an adopted event is its relay. The site still tells where the event is from.
@@ -148,10 +199,12 @@ std::string SyslogMessageWriter::frames_of(const post::Request& request) const {
     const Header common{
         .time = to_rfc3339(block.accepted_at),
         .host = header_field(node.empty() ? envelope::site_of(block, options_.here.site) : node, kHostMax),
-        .application =
-            own_headers ? syslog_application_name(block.category) : header_field(block.category, kApplicationMax)};
-    const std::string common_text = text_of(common, framing);
-    const bool headers_differ = own_headers && (block.table || block.category == "journal");
+        .application = syslog_application_name(block.category)};
+    const auto data_of = [&](ByteView fields) {
+      return options_.envelopes ? ByteView("-") : data.of(block, options_.here, fields, write);
+    };
+    const bool headers_differ = block.table || block.category == "journal";
+    const std::string common_text = headers_differ ? std::string() : text_of(common, framing, data_of({}));
     std::optional<envelope::Envelope> envelope;
     if (options_.envelopes) envelope.emplace(block, options_.here);
     post::for_each_event(piece, [&](const post::Piece& one) {
@@ -160,13 +213,11 @@ std::string SyslogMessageWriter::frames_of(const post::Request& request) const {
       const event::Details details = event::details_at(block, one.offset);
       const ByteView text = envelope ? ByteView(buffer) : event::original_text(one.line(), details.fields, buffer);
       if (!headers_differ) return append_frames(out, common_text, text);
-      // A received message leaves unchanged, because a SIEM has parsers for the headers of each vendor, and because a
-      // time without a zone has no other form. Its header must leave room for text.
-      const size_t size = envelope ? 0 : received_header_size(text, details);
-      if (size == 0 || size > options_.message_max / 2 || has_delimiters(text.substr(0, size)))
-        return append_frames(out, text_of(own_header(common, one, details), framing), text);
-      const std::string priority = text.starts_with('<') ? "" : "<13>";  // RFC 3164, 4.3.3
-      append_frames(out, priority + std::string(text.substr(0, size)), text.substr(size));
+      const auto received = envelope ? std::nullopt : received_header(text, details.fields, common);
+      // A header must leave room for text.
+      if (received && received->text.size() <= options_.message_max / 2 && !has_delimiters(received->text))
+        return append_frames(out, received->text, text.substr(received->size));
+      append_frames(out, text_of(own_header(common, one, details), framing, data_of(details.fields)), text);
     });
   }
   return out;
