@@ -81,6 +81,22 @@ def test_rsyslog_forwards_its_messages(net, authority, tmp_path, framing, tls): 
     readers.check_once([[json.loads(line)["message"].encode() for line in lines]], {"a": 5000})
 
 
+def test_a_zero_byte_ends_only_the_messages_of_senders_that_frame_with_it(net):
+    node = input_node(net, "syslog").start()
+    with connect(node) as sender:
+        sender.sendall(b"<13>app: a\0b\n<13>one\0<13>two\0")
+        assert stored(node, "in", 3) == [b"<13>app: a\0b", b"<13>one", b"<13>two"]  # while the connection is open
+
+
+def test_routers_have_a_host_and_a_text_that_resembles_a_header_stays_whole(net):
+    node = input_node(net, "syslog", format="json").start()
+    with connect(node) as sender:
+        sender.sendall(b"<187>41: pe1 RP/0/RSP0/CPU0:Jan  2 03:04:05.678 UTC: ifmgr[130]: down\n"
+                       b"<188>2027-01-02 03:04:05 sw1 %%01IFNET/4/LINK_STATE(l)[9]:down\n<14>1 job has failed today\n")
+    assert [(event.get("host"), event["message"]) for event in map(json.loads, stored(node, "in", 3))] == [
+        ("pe1", "down"), ("sw1", "down"), (None, "1 job has failed today")]
+
+
 def test_no_byte_of_a_connection_is_discarded(net):
     node = input_node(net, "syslog").start()
     long = b"<13>" + b"x" * 100_000

@@ -1,7 +1,9 @@
 #include "codec/syslog/framer.h"
 
 #include <algorithm>
+#include <utility>
 
+#include "base/ascii.h"
 #include "base/utf8_cut.h"
 
 namespace ph::syslog {
@@ -12,6 +14,25 @@ constexpr size_t kLengthDigitsMax = 9;
 ByteView without_terminator(ByteView message) {
   while (message.ends_with('\n') || message.ends_with('\r') || message.ends_with('\0')) message.remove_suffix(1);
   return message;
+}
+
+enum class Beginning : uint8_t { no, perhaps, yes };
+
+/// Returns whether the bytes begin a frame: with a priority, perhaps behind a length.
+Beginning frame_beginning(ByteView bytes) {
+  const auto digits = [&bytes](size_t most) {
+    size_t count = 0;
+    while (count < std::min(most, bytes.size()) && is_digit(bytes[count])) ++count;
+    bytes.remove_prefix(count);
+    return count > 0;
+  };
+  const auto skip = [&bytes](char c) {
+    const bool there = bytes.starts_with(c);
+    if (there) bytes.remove_prefix(1);
+    return there;
+  };
+  if ((!digits(kLengthDigitsMax) || skip(' ')) && skip('<') && digits(3) && skip('>')) return Beginning::yes;
+  return bytes.empty() ? Beginning::perhaps : Beginning::no;
 }
 
 size_t context_size(size_t size_max) {
@@ -51,13 +72,36 @@ void Framer::feed(ByteView bytes, const Receiver& to) {
       bytes.remove_prefix(size);
     } else if (state_ == State::terminated) {
       const size_t size = std::min(find(newline, '\n'), find(zero, '\0'));
-      take(bytes.substr(0, size), size < bytes.size(), to);
+      const bool undecided = size < bytes.size() && bytes[size] == '\0' && (size > 0 || !held_.empty());
+      take(bytes.substr(0, size), size < bytes.size() && !undecided, to);
+      if (undecided) state_ = State::behind_zero;
       bytes.remove_prefix(std::min(size + 1, bytes.size()));
+    } else if (state_ == State::behind_zero) {
+      if (take_behind_zero(bytes.front(), to)) bytes.remove_prefix(1);
     } else if (take_length(bytes.front())) {
       held_.push_back(bytes.front());
       bytes.remove_prefix(1);
     }
   }
+}
+
+bool Framer::take_behind_zero(char c, const Receiver& to) {
+  const bool next_object = ahead_.empty() && c == '{' && held_.ends_with('}');  // as in GELF
+  const Beginning beginning = next_object ? Beginning::yes : frame_beginning(ahead_ + c);
+  if (beginning == Beginning::no) {
+    state_ = State::terminated;
+    take('\0' + std::exchange(ahead_, {}), false, to);
+    return false;
+  }
+  ahead_.push_back(c);
+  if (beginning == Beginning::yes) end_at_zero(to);
+  return true;
+}
+
+void Framer::end_at_zero(const Receiver& to) {
+  if (state_ != State::behind_zero) return;
+  take({}, true, to);
+  feed(std::exchange(ahead_, {}), to);
 }
 
 bool Framer::take_length(char c) {
@@ -90,6 +134,7 @@ void Framer::take(ByteView bytes, bool complete, const Receiver& to) {
 }
 
 void Framer::finish(const Receiver& to) {
+  end_at_zero(to);
   if (state_ != State::between) take({}, true, to);
 }
 

@@ -1,7 +1,8 @@
 // Framer: cuts the byte stream of a syslog connection into messages (RFC 6587). Pure.
 //
 // Each frame shows its own framing. One that begins with a number, a space and '<' has that many bytes. Any other ends
-// with a newline or a zero byte. No input is an error, so no byte is discarded except for lengths and terminators.
+// with a newline, or with a zero byte in front of another frame or of a pause. No input is an error, so no byte is
+// discarded except for lengths and terminators.
 //
 // Bound: a message of more than `size_max` bytes is passed on in pieces of that size, or less if that would cut a
 // character of UTF-8. The framer holds one piece with its context.
@@ -38,20 +39,27 @@ class Framer {
   void feed(ByteView bytes, const Receiver& to);
   /// Returns true while bytes of a message with a length are missing.
   bool lacks_bytes() const { return state_ == State::counted; }
+  /// Returns true if the last bytes are a zero that may end a message, and too few others to show it.
+  bool waits_behind_zero() const { return state_ == State::behind_zero; }
+  /// Lets that zero end its message. Call it when the sender has paused, because Python's handler sends nothing more.
+  void end_at_zero(const Receiver& to);
   /// Passes on the incomplete message at the end of the stream.
   void finish(const Receiver& to);
 
  private:
-  enum class State : uint8_t { between, length, after_length, counted, terminated };
+  enum class State : uint8_t { between, length, after_length, counted, terminated, behind_zero };
 
   /// Returns true if the byte belongs to the length in front of a message.
   bool take_length(char c);
+  /// Returns true if the byte is used.
+  bool take_behind_zero(char c, const Receiver& to);
   void take(ByteView bytes, bool complete, const Receiver& to);
 
   const size_t size_max_;
   State state_ = State::between;
   size_t missing_ = 0;  // bytes of a counted message
   std::string held_;    // of the current frame
+  std::string ahead_;   // behind_zero: the bytes behind the zero
   size_t passed_ = 0;   // bytes of `held_` that are only context
 };
 

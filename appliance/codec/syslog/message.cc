@@ -113,24 +113,55 @@ bool take_data(Scanner& in, const ParameterFn* visit) {
   return true;
 }
 
-/// Some devices send only a part of the header. The text then begins where the header stops being valid.
-void take_version_1(Scanner in, Message& out) {
-  for (ByteView* field : {&out.time, &out.host, &out.program, &out.pid, &out.message_id}) {
-    // Meraki's devices write seconds since 1970, and end the header behind the program.
-    if (field == &out.pid && !out.time.empty() && !out.time.contains('T')) break;
-    Scanner at = in;
-    const ByteView word = at.word();
-    if (word.empty() || !at.skip(" ")) break;
+/// Returns true for the date and clock of RFC 3339, in one word.
+bool is_timestamp(ByteView word) {
+  Scanner in{word};
+  return in.digits(4, 4) && in.skip("-") && in.rest.contains(':');
+}
+
+/// Returns true for seconds since 1970 with a fraction.
+bool is_epoch_time(ByteView word) {
+  Scanner in{word};
+  return in.digits(9, 10) && in.skip(".") && in.digits(1, 9) && in.rest.empty();
+}
+
+/// Takes fields that are each followed by a space. Returns false if one is missing.
+bool take_fields(Scanner& in, std::initializer_list<ByteView*> fields) {
+  for (ByteView* field : fields) {
+    const ByteView word = in.word();
+    if (word.empty() || !in.skip(" ")) return false;
     if (word != "-") *field = word;
-    in = at;
   }
+  return true;
+}
+
+/// Returns false, and takes nothing, if "1 " is only the beginning of a text, as in "1 job has failed today". Any five
+/// words have the form of the fields, so a header without valid structured data needs another sign.
+bool take_version_1(Scanner in, Message& out) {
+  Message found = out;
+  if (!take_fields(in, {&found.time})) return false;
   Scanner at = in;
-  const bool valid = at.skip("-") || (at.rest.starts_with('[') && take_data(at, nullptr));
-  if (const ByteView data = at.since(in); valid && (at.rest.empty() || at.skip(" "))) {
-    if (data != "-") out.data = data;
-    in = at;
+  // Meraki's devices write seconds since 1970, and end the header behind the program.
+  if (is_epoch_time(found.time) && take_fields(at, {&found.host, &found.program})) {
+    found.text = at.rest;
+    out = found;
+    return true;
   }
-  out.text = without_utf8_mark(in.rest);
+  if (!found.time.empty() && !is_timestamp(found.time)) return false;
+  const bool whole = take_fields(at, {&found.host, &found.program, &found.pid, &found.message_id});
+  Scanner behind = at;
+  const bool valid = whole && (behind.skip("-") || (behind.rest.starts_with('[') && take_data(behind, nullptr)));
+  if (const ByteView data = behind.since(at); valid && (behind.rest.empty() || behind.skip(" "))) {
+    if (data != "-") found.data = data;
+    at = behind;
+  } else if (!whole || (!found.message_id.empty() && !std::ranges::all_of(found.pid, is_digit))) {
+    if (found.time.empty()) return false;
+    found = {.facility = out.facility, .severity = out.severity, .time = found.time};
+    at = in;
+  }
+  found.text = without_utf8_mark(at.rest);
+  out = found;
+  return true;
 }
 
 // --- RFC 3164
@@ -147,6 +178,7 @@ bool take_clock(Scanner& in, TimeParts& out) {
   if (!in.digits(2, 2) || !in.skip(":") || !in.digits(2, 2)) return false;
   out.minute_and_second = in.since(before);
   if (in.skip_one_of(".,")) out.fraction = in.take(is_digit);
+  if (Scanner at = in; at.skip(".") && at.digits(1, 3)) in = at;  // Huawei numbers the messages of a millisecond
   return true;
 }
 
@@ -184,8 +216,8 @@ void take_year(Scanner& in, TimeParts& out) {
 
 bool take_date(Scanner& in, TimeParts& out) {
   // Sophos writes 2026:12:26-10:00:00.
-  if (Scanner iso = in; iso.number(4, 4, out.year) && iso.skip_one_of("-:") && iso.number(2, 2, out.month) &&
-                        iso.skip_one_of("-:") && iso.number(2, 2, out.day) && iso.skip_one_of("T -")) {
+  if (Scanner iso = in; iso.number(4, 4, out.year) && iso.skip_one_of("-:") && iso.number(1, 2, out.month) &&
+                        iso.skip_one_of("-:") && iso.number(1, 2, out.day) && iso.skip_one_of("T -")) {
     in = iso;
     return true;
   }
@@ -213,6 +245,7 @@ bool take_time_parts(Scanner& in, TimeParts& out) {
   if (!take_date(in, out) || !take_clock(in, out)) return false;
   take_year(in, out);
   take_zone(in, out);
+  if (in.rest.starts_with(" DST ")) in.skip(" DST");
   take_year(in, out);
   return in.at_field_end();
 }
@@ -254,6 +287,46 @@ void take_origin(Scanner& in, Message& out) {
   take_sequences(in, out);
 }
 
+/// Takes "host RP/0/RSP0/CPU0:time:" of IOS XR, whose host is optional. The card becomes the message id.
+bool take_card_and_time(Scanner& in, Message& out) {
+  Scanner at = in;
+  Message found = out;
+  if (Scanner host = at; !host.take(in_host).empty() && host.rest.starts_with(' ')) {
+    found.host = host.since(at);
+    if (found.host.ends_with(':')) found.host.remove_suffix(1);
+    at = host;
+    at.spaces();
+  }
+  found.message_id = at.take([](char c) { return is_capital(c) || is_digit(c) || c == '/'; });
+  if (std::ranges::count(found.message_id, '/') < 2 || !at.skip(":") || !take_time(at, found)) return false;
+  at.spaces();
+  at.take(is_capital, 5);  // a zone that is not known
+  if (!at.skip(":")) return false;
+  out = found;
+  in = at;
+  return true;
+}
+
+/// Takes "host %%01MODULE/4/BRIEF(l)[17]:" of Huawei and H3C, whose host may be any word.
+bool take_host_and_module(Scanner& in, Message& out) {
+  Scanner at = in;
+  const ByteView host = at.rest.starts_with("%%") ? ByteView() : at.word();
+  at.skip(" ");
+  if (!at.skip("%%") || !at.digits(2, 2)) return false;
+  const ByteView program = at.take([](char c) { return is_alnum_or(c, "/_-"); });
+  if (std::ranges::count(program, '/') != 2) return false;
+  if (at.skip("(") && (at.take(is_letter, 1).empty() || !at.skip(")"))) return false;
+  const ByteView sequence = at.skip("[") ? at.take(is_digit) : ByteView();
+  at.skip("]");
+  if (!at.skip(":")) return false;
+  at.skip(" ");
+  out.host = host;
+  out.program = program;
+  out.sequence = sequence;
+  in = at;
+  return true;
+}
+
 /// Takes "program: " or "program[pid]: ".
 bool take_tag(Scanner& in, Message& out) {
   Scanner at = in;
@@ -265,6 +338,7 @@ bool take_tag(Scanner& in, Message& out) {
     pid = at.take([](char c) { return c != ']' && c != ' '; });
     if (!at.skip("]")) return false;
   }
+  if (is_level(program) && !(has_pid && at.rest.starts_with(':'))) return false;
   if (program.empty() || (!at.skip(":") && !has_pid) || (!at.rest.empty() && !at.skip(" ") && !has_pid)) return false;
   out.program = program;
   out.pid = pid;
@@ -296,16 +370,16 @@ bool take_tight_tag(Scanner& in, Message& out) {
 
 /// Returns true for "2027-01-02 03:04:05", which applications write, and syslog daemons do not.
 bool is_application_time(ByteView time) {
-  return time.size() > 10 && time[4] == '-' && time[10] == ' ';
+  return time.size() > 10 && time[4] == '-' && time.find(' ') <= 10;
 }
 
 /// Takes the tag of "program text". Only its place behind a host shows that it is one, so the host must be credible:
 /// in "<14>Jan  2 03:04:05 INFO started the worker", "started" is no program.
 void take_bare_tag(Scanner& in, Message& out) {
-  if (is_level(out.host) || is_application_time(out.time)) return;
+  if (is_application_time(out.time)) return;
   Scanner at = in;
   const ByteView program = take_program_name(at);
-  if (program.empty() || !at.at_word_end() || in.rest.starts_with("last message repeated")) return;
+  if (program.empty() || is_level(program) || !at.at_word_end() || in.rest.starts_with("last message repeated")) return;
   at.skip(" ");
   out.program = program;
   in = at;
@@ -318,6 +392,9 @@ bool take_host(Scanner& in, Message& out) {
   if (name.empty() || name.ends_with(':') != forwarded || !at.at_word_end()) return false;
   at.skip(" ");
   at.skip(": ");
+  // A machine may have the name "alert", but then a daemon's tag follows.
+  Scanner ahead = at;
+  if (Message tag; is_level(name) && (is_capital(name[0]) || !take_tag(ahead, tag) || tag.pid.empty())) return false;
   out.host = forwarded ? name.substr(0, name.size() - 1) : name;
   in = at;
   return true;
@@ -332,7 +409,8 @@ void take_unexpected_host(Scanner& in, Message& out) {
   in = at;
 }
 
-void take_traditional(Scanner in, Message& out) {
+/// Returns true if the header has the form of a maker of devices, which no other text has.
+bool take_traditional(Scanner in, Message& out) {
   in.spaces();
   // Without a sequence number, Cisco's devices still write its colon.
   if (Scanner at = in; at.skip(":")) {
@@ -346,9 +424,14 @@ void take_traditional(Scanner in, Message& out) {
     }
   }
   take_sequences(in, out);
-  take_origin(in, out);
-  const bool host_expected = take_time(in, out) && !in.skip(":");
+  const bool has_card = take_card_and_time(in, out);
+  if (!has_card) take_origin(in, out);
+  const bool host_expected = !has_card && take_time(in, out) && !in.skip(":");
   in.spaces();
+  if (host_expected && take_host_and_module(in, out)) {
+    out.text = in.rest;
+    return true;
+  }
   if (!take_tag(in, out) && !take_tight_tag(in, out) && out.host.empty()) {
     if (!host_expected) {
       if (out.sequence.empty()) take_unexpected_host(in, out);
@@ -357,6 +440,7 @@ void take_traditional(Scanner in, Message& out) {
     }
   }
   out.text = in.rest;
+  return has_card;
 }
 
 // --- lines without a priority
@@ -415,14 +499,21 @@ bool is_application_line(ByteView line, const Message& found) {
   return !has_zone || found.program.empty() || is_level(found.host) || is_level(found.program);
 }
 
+/// Returns true for "404: not found" and "items[3] is empty". Without a time, only "program:" or the mnemonic of Cisco
+/// makes a header.
+bool is_text_without_time(ByteView line, const Message& found) {
+  if (!found.time.empty()) return false;
+  if (found.program.empty()) return true;
+  const auto program_at = static_cast<size_t>(found.program.data() - line.data());
+  if (is_mnemonic(line.substr(0, program_at), found.program)) return false;
+  const size_t end = program_at + found.program.size() + (found.pid.empty() ? 0 : found.pid.size() + 2);
+  return !found.sequence.empty() || !line.substr(end).starts_with(':') || !std::ranges::all_of(found.pid, is_digit);
+}
+
 std::optional<Message> parse_without_priority(ByteView line) {
   Message out;
-  if (Scanner in{line}; in.skip("1 ") && is_whole_version_1(in)) {
-    take_version_1(in, out);
-    return out;
-  }
-  take_traditional({line}, out);
-  return is_header(line, out) ? std::optional(out) : std::nullopt;
+  if (Scanner in{line}; in.skip("1 ") && is_whole_version_1(in) && take_version_1(in, out)) return out;
+  return take_traditional({line}, out) || is_header(line, out) ? std::optional(out) : std::nullopt;
 }
 
 }  // namespace
@@ -435,12 +526,9 @@ std::optional<Message> parse(ByteView bytes) {
     return std::nullopt;
   Message out{.facility = static_cast<uint8_t>(priority / std::ssize(kSeverities)),
               .severity = static_cast<uint8_t>(priority % std::ssize(kSeverities))};
-  if (in.skip("1 ")) {
-    take_version_1(in, out);
+  if (Scanner at = in; at.skip("1 ") && take_version_1(at, out)) return out;
+  if (take_traditional(in, out) || (!is_application_line(in.rest, out) && !is_text_without_time(in.rest, out)))
     return out;
-  }
-  take_traditional(in, out);
-  if (!is_application_line(in.rest, out)) return out;
   return Message{.facility = out.facility, .severity = out.severity, .text = in.rest};
 }
 

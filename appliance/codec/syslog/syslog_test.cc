@@ -3,6 +3,7 @@
 
 #include <vector>
 
+#include "base/random.h"
 #include "codec/syslog/framer.h"
 #include "codec/syslog/message.h"
 
@@ -143,8 +144,43 @@ TEST(syslog_message, the_first_word_of_an_application_is_no_program) {
         "2027-01-02 03:04:05 +0100 started the worker"})
     EXPECT_EQ(fields("<14>"s + text), "|||||"s + text);
   EXPECT_EQ(fields("<14>2027-01-02 03:04:05 nas backup[4]: done"), "2027-01-02 03:04:05|nas|backup|4||done");
-  EXPECT_EQ(fields("<14>Jan  2 03:04:05 INFO started the worker"), "Jan  2 03:04:05|INFO||||started the worker");
+  EXPECT_EQ(fields("<14>Jan  2 03:04:05 INFO started the worker"), "Jan  2 03:04:05|||||INFO started the worker");
   EXPECT_EQ(fields("<14>INFO:root:started"), "|||||INFO:root:started");
+}
+
+TEST(syslog_message, routers_of_cisco_and_huawei_have_a_host) {
+  const std::pair<ByteView, ByteView> cases[] = {
+      {"<187>41: pe1 RP/0/RSP0/CPU0:Jan  2 03:04:05.678 UTC: ifmgr[130]: %PKT_INFRA-LINK-3-UPDOWN : down",
+       "Jan  2 03:04:05.678 UTC|pe1|ifmgr|130|41|%PKT_INFRA-LINK-3-UPDOWN : down"},
+      {"<187>pe1 LC/0/0/CPU0:2027 Jan  2 03:04:05.678 : fia[1]: x", "2027 Jan  2 03:04:05.678|pe1|fia|1||x"},
+      {"<187>41: 0/RP0/ADMIN0:Jan  2 03:04:05 PKT: envmon[7]: x", "Jan  2 03:04:05||envmon|7|41|x"},
+      {"<188>2027-01-02 03:04:05 sw1 %%01IFNET/4/LINK_STATE(l)[9]:The line is down",
+       "2027-01-02 03:04:05|sw1|IFNET/4/LINK_STATE||9|The line is down"},
+      {"<188>2027-1-2 03:04:05.120.1+08:00 DST Core/1 %%01SHELL/5/CMD(s):a b",
+       "2027-1-2 03:04:05.120.1+08:00 DST|Core/1|SHELL/5/CMD|||a b"},
+      {"<188>Jan  2 2027 03:04:05 sw1 %%01SEC/4/X(l)[0]:a", "Jan  2 2027 03:04:05|sw1|SEC/4/X||0|a"},
+      {"<190>Jan  2 03:04:05 2027 H3C %%10SHELL/6/SHELL_CMD: a", "Jan  2 03:04:05 2027|H3C|SHELL/6/SHELL_CMD|||a"}};
+  for (const auto& [bytes, expected] : cases) EXPECT_EQ(fields(bytes), expected) << bytes;
+}
+
+TEST(syslog_message, a_text_that_only_resembles_a_header_stays_whole) {
+  const std::vector<std::string> first = {
+      "1",      "1 -",          "2",          "404:",       "12: 7:", "ERROR:",
+      "warn:",  "INFO",         "a[3]",       "row[id]:",   "10:30",  "1 1766743200",
+      "Jan  2", "1 2027-01-02", "see A/B/C:", "2027-01-02", "%%01",   ":"};
+  const std::vector<std::string> words = {"job", "has", "failed", "today", "on", "host", "x=1", "[main]", "it,"};
+  Random random(97);
+  for (int round = 0; round < 20'000; ++round) {
+    std::string text = first[random.below(first.size())];
+    for (size_t left = 1 + random.below(8); left > 0; --left) text += " " + words[random.below(words.size())];
+    if (text.starts_with("1 - ")) std::erase(text, '[');  // five fields and structured data are a valid header
+    ASSERT_EQ(fields("<14>" + text), "|||||" + text);
+    ASSERT_EQ(fields(text), "unparsed") << text;
+    for (const char* head : {"<14>1 2027-01-02T03:04:05Z nas app 7 - - ", "<14>Jan  2 03:04:05 nas app[7]: "})
+      ASSERT_THAT(fields(head + text), ::testing::EndsWith("|nas|app|7||" + text));
+  }
+  EXPECT_EQ(fields("<14>1 2027-01-02T03:04:05Z job has failed today again"),
+            "2027-01-02T03:04:05Z|||||job has failed today again");
 }
 
 TEST(syslog_message, structured_text_has_no_tag) {
@@ -167,7 +203,7 @@ TEST(syslog_message, an_incomplete_header_of_version_1_ends_where_it_is_invalid)
        "2026-12-26T10:00:00Z|host|app|web.1||State changed"},
       {"<13>1 - - - - - [a x=\"", "|||||[a x=\""},
       {"<13>1 - - - - - [a]x", "|||||[a]x"},
-      {"<13>1 - gw", "|||||gw"}};
+      {"<13>1 - gw", "|||||1 - gw"}};
   for (const auto& [bytes, expected] : cases) EXPECT_EQ(fields(bytes), expected) << bytes;
 }
 
@@ -196,6 +232,11 @@ std::vector<std::string> framed(ByteView stream, size_t size_max = 100) {
 TEST(syslog_framer, each_frame_has_its_own_framing) {
   EXPECT_THAT(framed("<1>a\n6 <2>b\nc<3>d\r\n<4>e\0<5>f\n\0005 <6>g\n\n<7>h"s),
               ElementsAre("<1>a", "<2>b\nc", "<3>d", "<4>e", "<5>f", "<6>g", "<7>h"));
+}
+
+TEST(syslog_framer, a_zero_byte_ends_a_message_only_before_another_one) {
+  EXPECT_THAT(framed("<1>a\0b\0\0<c\00012 x\n<2>d\0\n<3>e\0\0<4>f\0{}\0{}\0"s),
+              ElementsAre("<1>a\0b\0\0<c\00012 x"s, "<2>d", "<3>e", "<4>f\0{}"s, "{}"));
 }
 
 TEST(syslog_framer, a_line_that_begins_with_a_number_is_no_counted_frame) {

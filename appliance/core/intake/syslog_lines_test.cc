@@ -29,9 +29,9 @@ SyslogResult read_syslog(ByteView message, bool json, const std::vector<filter::
 
 TEST(syslog_lines, a_message_is_one_line) {
   EXPECT_EQ(read_syslog("<1>a\nb\\n", false).lines, "<1>a#012b\\n\n");
-  EXPECT_EQ(read_syslog("<14>1 T h p 1 m [e a=\"1\" a=\"2\" b=\"\\\"\"][f] x\ny", true).lines,
+  EXPECT_EQ(read_syslog("<14>1 2027-01-02T03:04:05Z h p 1 m [e a=\"1\" a=\"2\" b=\"\\\"\"][f] x\ny", true).lines,
             std::string(kSyslogHead) +
-                R"("facility":"user","severity":"info","time":"T","host":"h","program":"p",)"
+                R"("facility":"user","severity":"info","time":"2027-01-02T03:04:05Z","host":"h","program":"p",)"
                 R"("pid":"1","message_id":"m","data":{"e":{"a":["1","2"],"b":"\""},"f":{}},"message":"x\ny"})"
                 "\n");
 }

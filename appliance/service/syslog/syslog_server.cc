@@ -175,6 +175,7 @@ class SyslogServer final : public LineServer {
       if (!std::exchange(spoke_, true) && !connection.authenticated(connection.peer().certificate_name))
         connection.close(Duration::zero());
       if (!sender_.held_in.empty() || !has_room()) pause();
+      await_pause_behind_zero();
       server_.after_read(number_);
       return {bytes.size(), 0};
     }
@@ -208,6 +209,18 @@ class SyslogServer final : public LineServer {
    private:
     bool has_room() const { return server_.gate_.has_room(address_); }
 
+    /// Python's handler ends each message with a zero byte, and other senders have that byte within their lines.
+    void await_pause_behind_zero() {
+      constexpr Duration kPause = std::chrono::milliseconds(250);
+      if (pause_timer_) pause_timer_->cancel();
+      if (!framer_.waits_behind_zero()) return;
+      if (!pause_timer_) pause_timer_ = server_.loop_.make_timer();
+      pause_timer_->start(kPause, [this] {
+        framer_.end_at_zero(take_);
+        server_.after_read(number_);
+      });
+    }
+
     /// A TLS handshake would otherwise be stored as lines, while its sender waits for an answer.
     bool refuses_protocol(ByteView first_bytes) {
       const std::string_view reason = intake::wrong_protocol(first_bytes);
@@ -236,6 +249,7 @@ class SyslogServer final : public LineServer {
     syslog::Framer framer_;
     SyslogIntake::Sender sender_;
     const syslog::Framer::Receiver take_ = [this](const syslog::Piece& piece) { server_.intake_.take(piece, sender_); };
+    std::unique_ptr<port::Timer> pause_timer_;
     bool spoke_ = false;
     bool ended_ = false;
   };
