@@ -132,6 +132,9 @@ class BucketStore final : public EventStore {
     if (!step) return false;
     std::ranges::transform(step->gaps, std::back_inserter(batch_.gaps), event_gap);
     if (!step->damaged.empty()) batch_.damaged.push_back(step->damaged);
+    if (!step->archived.empty())
+      fmt::print(stderr, "posthouse: warning: {} is archived, and is a gap unless you restore it\n",
+                 printable(step->archived));
     return true;
   }
 

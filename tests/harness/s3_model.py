@@ -57,7 +57,8 @@ class Model:
         self.objects, self.requests, self.overwritten, self.denied = {}, [], [], set()
         self.offset = 0  # of the clock, in seconds
         self.checks_clock = True
-        self.conditions = "obeyed"  # or "ignored", "refused"
+        self.conditions = "obeyed"  # or "ignored", "refused", "refused with 400"
+        self.archived = set()  # keys whose storage class permits no download
         self.etags = "quoted"  # the form that If-Match must have; "bare" as at Ceph
         self.ranges = "obeyed"  # or "ignored"
         self.locked = False  # Object Lock with a default retention
@@ -147,8 +148,8 @@ class Model:
         if request.headers["Content-MD5"] not in (None, base64.b64encode(hashlib.md5(request.body).digest()).decode()):
             return error(400, "BadDigest")
         etag = old and (old.etag.strip('"') if self.etags == "bare" else old.etag)
-        if self.conditions == "refused" and (absent or match):
-            return error(501, "NotImplemented")
+        if self.conditions.startswith("refused") and (absent or match):
+            return error(501 if self.conditions == "refused" else 400, "NotImplemented")
         if self.conditions == "obeyed" and match and not old:
             return error(404, "NoSuchKey")
         if self.conditions == "obeyed" and old and (absent or match not in (None, etag)):
@@ -156,11 +157,15 @@ class Model:
         if old and old.body != request.body and "_consumers/" not in key:
             self.overwritten.append(key)
         self.store(key, request.body, (field for field in request.headers.items() if field[0].startswith("x-amz-meta-")))
+        if request.headers["x-amz-storage-class"] in ("GLACIER", "DEEP_ARCHIVE"):
+            self.archived.add(key)
         return 200, {"ETag": self.objects[key].etag}, b""
 
     def get(self, key, request):
         if not (one := self.objects.get(key)):
             return error(404, "NoSuchKey")
+        if key in self.archived and request.command == "GET":
+            return error(403, "InvalidObjectState")
         fields = {**one.metadata, "ETag": one.etag, "Last-Modified": email.utils.formatdate(one.modified, usegmt=True)}
         if not request.headers["Range"] or self.ranges == "ignored":
             return 200, fields, one.body

@@ -86,6 +86,17 @@ def test_a_deletion_before_the_first_confirmation_is_a_gap(each_bucket):
     assert "has no stored events" in events(node, "read", "klicks").stderr
 
 
+def test_an_archived_object_is_a_gap_and_the_position_of_a_consumer_is_never_archived(fake_s3):
+    node = fake_s3.writer(headers=["x-amz-storage-class: GLACIER"]).start()
+    for text in "abc":
+        upload(node, text)
+    fake_s3.server.archived = {fake_s3.names()[0]}
+    assert consume(node, "--fail-on-gap", code=3).stdout == ""
+    done = consume(node)
+    assert payloads(done.stdout) == ["b", "c"] and "is archived" in done.stderr
+    assert consume(node, "--fail-on-gap").stdout == ""
+
+
 def test_a_damaged_consumer_hides_no_other(fake_s3):
     node = fake_s3.writer()
     consume(node)

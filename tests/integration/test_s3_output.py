@@ -137,13 +137,23 @@ def test_a_second_address_replaces_the_first(bucket, net):
     assert payloads(events(node, "read", "clicks").stdout) == ["a"]
 
 
-@pytest.mark.parametrize("conditions", ["obeyed", "ignored", "refused"])
+@pytest.mark.parametrize("conditions", ["obeyed", "ignored", "refused", "refused with 400"])
 def test_a_lost_response_makes_no_second_object(fake_s3, conditions):
     fake_s3.server.conditions = conditions
     fake_s3.server.responds = lambda method, key: method != "PUT" or key not in fake_s3.server.objects
     node = fake_s3.writer().start()
     upload(node, "a")
     upload(node, "b")
+    assert payloads(fake_s3.text()) == ["a", "b"]
+
+
+def test_a_lost_response_makes_no_second_object_in_an_archive(fake_s3):
+    fake_s3.server.responds = lambda method, key: method != "PUT"
+    node = fake_s3.writer(headers=["x-amz-storage-class: DEEP_ARCHIVE"]).start()
+    upload(node, "a")
+    upload(node, "b")
+    assert len(fake_s3.server.archived) == 2
+    fake_s3.server.archived.clear()
     assert payloads(fake_s3.text()) == ["a", "b"]
 
 

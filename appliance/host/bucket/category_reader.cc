@@ -206,7 +206,10 @@ Result<> CategoryReader::open_next(Step& step) {
     if (read == 0 && offset == 0) PH_TRY(check_beginning(name, step));
     reading_ = name;
   } else {
-    name.sequence = std::max(name.sequence, listed - 1);
+    if (session_.archived())
+      step.archived = session_.path_of(name.key(category_));
+    else
+      name.sequence = std::max(name.sequence, listed - 1);
     step.gaps.push_back({name, read});
     position_.pass(name);
   }

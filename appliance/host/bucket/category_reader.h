@@ -36,6 +36,7 @@ class CategoryReader {
   struct Step {
     std::vector<Gap> gaps;  // before the lines
     std::string damaged;    // the path of a skipped object
+    std::string archived;   // the path of the object of a gap, if it exists but must be restored first
   };
 
   CategoryReader(Session& session, const std::string& category, Position from, Range range);

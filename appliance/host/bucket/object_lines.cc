@@ -24,6 +24,7 @@ ObjectLines::ObjectLines(Session& session, std::string key, uint64_t skip)
 Result<bool> ObjectLines::download_first() {
   auto whole = session_.get(key_, kPartBytes);
   if (!whole && whole.error().code == kResponseTooLong) return download_range(0);
+  if (!whole && session_.archived()) return false;
   PH_ASSIGN(auto object, std::move(whole));
   if (!object) return false;
   part_ = std::move(*object);

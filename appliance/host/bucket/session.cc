@@ -43,6 +43,7 @@ Result<http::Response> Session::ask(const s3::Call& call) {
     answered_at_ = loop_.exact_now();
     Result<http::Response>& response = *outcome;
     denied_ = response && s3::error_code(*response) == "AccessDenied";
+    archived_ = response && s3::is_archived(*response);
     if (!response && response.error().code == http::client_errors::too_long)
       return fail(kResponseTooLong, path_of(call.key) + ": " + port::connection_cause(response.error()) +
                                         (call.fields.contains("range") ? ", so the server ignores Range" : ""));

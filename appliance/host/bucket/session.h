@@ -40,6 +40,8 @@ class Session {
                       const std::function<bool(const s3::Listing& page)>& visit);
   /// Returns true if the server's last response has denied the access.
   bool denied() const { return denied_; }
+  /// Returns true if it was about an object in an archive.
+  bool archived() const { return archived_; }
   const settings::S3Upstream& settings() const { return client_.settings(); }
 
   /// Returns the time of the last response by the server's clock, which all clients share. It has whole seconds.
@@ -60,6 +62,7 @@ class Session {
   WallTime server_time_{};
   Instant answered_at_{};
   bool denied_ = false;
+  bool archived_ = false;
 };
 
 }  // namespace ph::bucket

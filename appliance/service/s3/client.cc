@@ -50,6 +50,8 @@ std::string host_field(const http::Destination& to) {
 /// Returns true if a configured header belongs into a request. Servers refuse a GET that asks for an encryption, and
 /// need the key of the customer for each access to the content of an object.
 bool header_applies(ByteView name, const Call& call) {
+  // A consumer could not read its own position in an archive.
+  if (name == "x-amz-storage-class" && call.key.starts_with("_consumers/")) return false;
   if (call.method == "PUT" || name == "x-amz-expected-bucket-owner" || name == "x-amz-request-payer") return true;
   if (name.starts_with("x-amz-server-side-encryption-customer-")) return !call.key.empty() && call.method != "DELETE";
   return !name.starts_with("x-amz-") && !name.starts_with("content-") && name != "cache-control" && name != "expires";
@@ -177,6 +179,10 @@ std::string Client::clock_fault(const http::Response& response) const {
 
 std::string error_code(const http::Response& response) {
   return response.status < 300 ? "" : element_text(response.body, "Code");
+}
+
+bool is_archived(const http::Response& response) {
+  return error_code(response) == "InvalidObjectState";
 }
 
 std::optional<WallTime> time_field(const http::Response& response, ByteView name) {

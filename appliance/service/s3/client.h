@@ -58,6 +58,8 @@ class Client {
 
 /// Returns the code of an error response, such as "NoSuchKey"; empty if it has none.
 std::string error_code(const http::Response& response);
+/// Returns true if the object exists, but its storage class permits no download until someone restores it.
+bool is_archived(const http::Response& response);
 /// Returns the time in a header field, such as Date.
 std::optional<WallTime> time_field(const http::Response& response, ByteView name);
 

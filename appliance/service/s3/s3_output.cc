@@ -275,7 +275,8 @@ void S3Output::put(const AttemptPtr& attempt) {
 
 void S3Output::on_put(const AttemptPtr& attempt, const http::Response& response) {
   if (response.status == 412 && ++attempt->conflicts == 1) return look(attempt);
-  if (response.status == 501 && std::exchange(states_[attempt->server].takes_conditions, false)) return encode(attempt);
+  const bool unsupported = response.status == 501 || error_code(response) == "NotImplemented";
+  if (unsupported && std::exchange(states_[attempt->server].takes_conditions, false)) return encode(attempt);
   attempt->uncertain = response.status < 300 || response.status >= 500;
   // Without an ETag, the address may be that of a web server that accepts anything.
   if (response.status != 200 || response.fields.count("ETag") == 0) return refused(*attempt, response);
@@ -285,7 +286,8 @@ void S3Output::on_put(const AttemptPtr& attempt, const http::Response& response)
   end(*attempt, {});
 }
 
-/// The response to HEAD would not name the cause of an error. It is for a server that ignores the range.
+/// The response to HEAD would not name the cause of an error. It is for a server that ignores the range, and
+/// for an object in an archive, of which only the metadata can be read.
 void S3Output::look(const AttemptPtr& attempt) {
   request(attempt, {.fields = {{"range", "bytes=0-0"}}}, &S3Output::on_look);
 }
@@ -314,6 +316,7 @@ void S3Output::request(const AttemptPtr& attempt, Call call, Step next) {
   auto done = [this, attempt, next, method = call.method](const Result<http::Response>& response) {
     State& state = states_[attempt->server];
     state.reachable = response || http::was_sent(response.error());
+    if (response && method == "GET" && is_archived(*response)) return request(attempt, {.method = "HEAD"}, next);
     if (response) return (this->*next)(attempt, *response);
     if (method == "GET" && response.error().code == http::client_errors::too_long)
       return request(attempt, {.method = "HEAD"}, next);
