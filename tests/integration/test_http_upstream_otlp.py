@@ -2,6 +2,7 @@
 import math
 import random
 import struct
+import time
 import urllib.request
 
 from harness.appending import wait_total
@@ -32,7 +33,9 @@ def pair(field, key, value):
 
 
 def record(body, attributes=b""):
-    return sized(2, (b"" if body is None else sized(5, body)) + attributes + pair(6, b"log.record.uid", sized(1, b"id")))
+    observed = b"\x59" + struct.pack("<Q", 17 * 10**17)
+    uid = pair(6, b"log.record.uid", sized(1, b"id"))
+    return sized(2, observed + (b"" if body is None else sized(5, body)) + attributes + uid)
 
 
 def request(records, shared):
@@ -68,6 +71,13 @@ def values_of_all_types(depth):
 def test_values_of_all_types_stay_the_same(net):
     body, count = values_of_all_types(30)
     assert passed(net, body, count) == body
+
+
+def test_a_record_without_a_time_gets_that_of_its_arrival(net):
+    before = time.time()
+    body = passed(net, request([sized(2, sized(5, sized(1, b"text")))], number(3, 2)), 1)
+    tag, observed = struct.unpack_from("<BQ", body, body.index(b"text") + 4)
+    assert tag == 11 << 3 | 1 and before - 1 < observed / 1e9 < time.time()
 
 
 @needs_collector

@@ -38,6 +38,8 @@ class LogsWriter {
       hints_ = event::field_value(fields, event::kOtlpField);
     if ((all_records_ || !hints_.empty()) &&
         record_.read(one.line(), hints_, one.replaced ? static_cast<uint64_t>(one.time_ns) : 0)) {
+      // The protocol asks the first collector for the observed time. Without any time, a server would date it to 1970.
+      if (!record_.has_time) protobuf::put_fixed_number(record_.fields, 11, static_cast<uint64_t>(one.accepted_ns()));
       append_identity(record_.fields, one, !record_.has_uid);
       return lists_[record_.resource][record_.scope].add({nullptr, keep(record_.fields)}, 0);
     }

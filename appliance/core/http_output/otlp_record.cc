@@ -299,6 +299,7 @@ bool RestoredRecord::read(ByteView line, ByteView hints, uint64_t time_ns) {
       return false;
     shared_text_ = shared;
   }
+  has_time = time_ns != 0 || !members.time.empty() || !members.observed_time.empty();
   return write_members(fields, own.types, scratch_, [&](MemberWriter& to) {
     time_ns != 0 ? put_fixed_number(fields, 1, time_ns) : to.time(1, members.time);
     to.time(11, members.observed_time);

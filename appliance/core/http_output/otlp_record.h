@@ -23,6 +23,7 @@ class RestoredRecord {
   std::string scope;
   std::string fields;
   bool has_uid = false;
+  bool has_time = false;  // either of both
 
  private:
   // The end of the previous line, and its hints. The next line usually has the same scope and resource.
