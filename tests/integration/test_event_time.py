@@ -1,10 +1,13 @@
 """Events keep their own time and their stream on each path (docs/origin.md#time-and-fields)."""
 import json
+import os
+import shutil
 
 import pytest
 
 from harness import readers
 from harness.appending import append, audited, wait_lines
+from harness.http_hook import Hook
 from harness.levels import as_upgraded, finalize
 from harness.senders import input_node, post
 from harness.waiting import wait_until
@@ -55,6 +58,38 @@ def test_each_record_keeps_its_time_through_a_relay_and_crashes(net, log, format
         node.start()
     assert sorted(pairs(far, 15000)) == [(time_of(n), f'say "{n}"') for n in range(15000)]
     audited(edge)
+
+
+def test_the_lines_of_an_old_log_have_the_time_of_their_file(net, log):
+    far = net.receiver(category=ENVELOPES)
+    append(log, "old\r\n" * 5000)
+    os.utime(log, (1_583_020_799,) * 2)
+    edge = collector(net, log, {"next": [far.link]}, None).start()
+    edge.stop()
+    append(log, "new\n")
+    net.start()
+    assert pairs(far, 5001) == [(time_of(0), "old\r")] * 5000 + [(None, "new")]
+    audited(edge)
+
+
+def test_the_lines_of_docker_have_the_name_and_image_of_their_container_after_its_removal(net, tmp_path, request):
+    log, up = tmp_path / "containers/3f1a/3f1a-json.log", []
+    config = {"Config": {"Env": ["KEY=hunter2"], "Image": "nginx:1.27"}, "Name": "/web"}
+    append(log.with_name("config.v2.json"), json.dumps(config))
+    append(log, record(1, "text", format="docker"))
+    hook = Hook(lambda _: (200 if up else 503, b""))
+    request.addfinalizer(hook.stop)
+    out = {"protocol": "http", "addresses": [hook.url()], "envelope": True}
+    edge = collector(net, log, {"out": out}, None).start()
+    wait_until(lambda: hook.requests)
+    edge.stop()
+    shutil.rmtree(log.parent)
+    hook.requests.clear()
+    up.append(True)
+    edge.start()
+    wait_until(lambda: hook.requests)
+    body = hook.requests[0].body
+    assert b'"container":"web"' in body and b'"image":"nginx:1.27"' in body and b"hunter2" not in body
 
 
 def test_an_event_has_one_position_at_nodes_of_both_levels(net, log):

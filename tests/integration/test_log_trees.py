@@ -147,13 +147,104 @@ def test_split_lines_of_containers_are_joined_over_a_crash(net, logs, format, fi
     audited(node)
 
 
-def test_a_line_is_joined_over_a_rotation(net, logs):
-    append(logs / "0.log", cri("stdout F one", "stdout P login pw="))
-    node = reader(net, {"dir": logs, "format": "cri"}).start()
-    wait_lines(node, "logs_0", 1)
-    (logs / "0.log").rename(logs / "0.log.20261227-092800")
-    append(logs / "0.log", cri("stdout F hunter2"))
-    assert sorted(wait_lines(node, "logs_0", 3)) == ["login pw=", "login pw=hunter2", "one"]
+RUNTIMES = {"cri": ("pods/shop_cart_1f/web/0.log", ".20261227-092800"), "docker": ("containers/3f1a/3f1a-json.log", ".1")}
+
+
+def parts(format, *records):
+    """A text that ends with a newline is the last part of its line."""
+    if format == "docker":
+        return docker(*records)
+    return cri(*(f"{stream} {'F' if text.endswith(chr(10)) else 'P'} {text.rstrip()}" for stream, text in records))
+
+
+def masking_reader(net, logs, **tree):
+    return net.node("gw", agent={"dir": None, "mode": None, "directory": [{"dir": logs, "category": "app", **tree}]},
+                    receiver={"link": None},
+                    routes=[{"name": "all", "to": ["files"], "filter": [{"mask": r"pw=(?P<secret>\w+)"}]}])
+
+
+def all_lines(node, count):
+    wait_lines(node, "app", count)
+    assert node.command("flush", "-c", str(node.config_path)).returncode == 0
+    return wait_lines(node, "app", count)
+
+
+@pytest.mark.parametrize("format", RUNTIMES)
+def test_the_trees_of_runtimes_need_no_format_and_no_other_file_is_guessed(net, logs, format):
+    text = parts(format, ("stdout", "login pw=hun"), ("stdout", "ter2\n"))
+    append(logs / RUNTIMES[format][0], text)
+    node = masking_reader(net, logs).start()
+    assert all_lines(node, 1) == ["login pw=***"]
+    append(logs / "other/0.log", text)
+    assert all_lines(node, 3)[1:] == text.replace("hun", "***").splitlines()
+
+
+def test_a_log_that_was_begun_as_plain_lines_is_recognized_from_its_next_file_on(net, logs):
+    log = logs / RUNTIMES["cri"][0]
+    append(log, cri("stdout F one"))
+    node = masking_reader(net, logs, format="lines").start()
+    wait_lines(node, "app", 1)
+    del node.tables["agent"]["directory"][0]["format"]
+    assert reload(node) is None
+    append(log, cri("stdout F two"))
+    log.rename(f"{log}.1")
+    append(log, cri("stdout F three"))
+    assert all_lines(node, 3) == [*cri("stdout F one", "stdout F two").splitlines(), "three"]
+
+
+@pytest.mark.parametrize("state", ["running", "stopped", "killed", "new"])
+@pytest.mark.parametrize("format", RUNTIMES)
+def test_a_line_in_parts_arrives_once_wherever_the_rotation_is(net, logs, format, state):
+    records = [("stdout", "a" * 16384), ("stdout", "+pw=hun"), ("stderr", "e"), ("stderr", "rror\n"), ("stdout", "ter2"),
+               ("stdout", "!\n")]
+    name, suffix = RUNTIMES[format]
+    files = {cut: logs / str(cut) / name for cut in range(1, len(records))}
+    node = masking_reader(net, logs, format=format)
+    for cut, log in files.items():
+        append(log, parts(format, ("stdout", "one\n"), *records[:cut]))
+    if state != "new":
+        wait_lines(node.start(), "app", len(files))
+    if state in ("stopped", "killed"):
+        node.stop() if state == "stopped" else node.kill(mid_flight=True)
+    for cut, log in files.items():
+        log.rename(f"{log}{suffix}")
+        append(log, parts(format, *records[cut:], *[("stdout", "last\n")] * (cut % 2)))
+    if state != "running":
+        node.start()
+    expected = ["one", "error", "a" * 16384 + "+pw=***!"] * len(files) + ["last"] * 3
+    assert sorted(all_lines(node, len(expected))) == sorted(expected)
+    audited(node)
+
+
+def test_a_last_part_that_comes_late_and_in_the_next_file_repeats_nothing_and_shows_no_secret(net, logs):
+    append(logs / "0.log", cri("stdout P login pw=hun"))
+    node = masking_reader(net, logs, format="cri").start()
+    wait_lines(node, "app", 1)
+    (logs / "0.log").rename(logs / "0.log.1")
+    append(logs / "0.log", cri("stdout F ter2 done"))
+    assert all_lines(node, 2) == ["login pw=***", "*** done"]
+
+
+def test_the_dated_files_of_a_log_have_one_category(net, logs):
+    names = {"app": ["app.log", "app-2027-01-02.log", "app.2027-01-03.1.log", "2027-01-04_app.log", "app20270105.log",
+                     "2027/01/06/app.log", "app-2027-01-07T03-04-05.000.log", "app-01-08-2027-2.log", "app_2027-02.log"],
+             "web-1": ["web-1.log", "web-1-20270102.log"], "web-2": ["web-2.log"], "eu_db": ["eu/2027-01-02/db.log"],
+             "10.0.0.1": ["2027-01-02_10.0.0.1.log"], "order-12345678": ["order-12345678.log"], "": ["2027-01-02.log"]}
+    for name in sum(names.values(), []):
+        append(logs / name, f"{name}\n")
+    node = reader(net, {"dir": logs}).start()
+    wait_total(node, "delivered", sum(map(len, names.values())))
+    assert {path.name: sorted(wait_lines(node, path.name, 1)) for path in node.events_dir.glob("[!.]*")} == {
+        f"logs_{category}".rstrip("_"): sorted(files) for category, files in names.items()}
+
+
+@pytest.mark.parametrize("shop, payroll, refused", [
+    ({}, {}, True), ({"include": ["a*"]}, {}, True), ({"include": ["a*"]}, {"include": ["b*"]}, False),
+    ({"category": "shop_{path}"}, {}, False), ({"category": "all_{path}"}, {"category": "all_{path}"}, False)])
+def test_two_directories_of_one_name_share_no_category_by_accident(net, shop, payroll, refused):
+    node = reader(net, {"dir": "/srv/shop/logs", **shop}, {"dir": "/srv/payroll/logs", **payroll})
+    done = node.command("config", "check", str(node.config_path))
+    assert (done.returncode != 0, "the same categories" in done.stdout + done.stderr) == (refused, refused)
 
 
 def test_a_last_line_is_listed_and_arrives_when_its_tree_is_deleted(net, logs):

@@ -54,8 +54,11 @@ std::string encode(const ReadingRecord& record) {
   put_sized(out, record.path);
   put_fixed<uint64_t>(out, record.rules);
   put_fixed<uint8_t>(out, record.complete);
-  put_varint(out, record.pins.size());
-  for (const ReadingRecord::Pin& pin : record.pins) {
+  std::vector<ReadingRecord::Pin> pins = record.pins;
+  if (const FileFacts& facts = record.facts; facts != FileFacts{})
+    pins.push_back({'\0' + facts.fields, facts.old_end, static_cast<uint64_t>(facts.old_time_ns)});
+  put_varint(out, pins.size());
+  for (const ReadingRecord::Pin& pin : pins) {
     put_sized(out, pin.target);
     put_varint(out, pin.until);
     put_fixed<uint64_t>(out, pin.rules);
@@ -89,6 +92,11 @@ Result<ReadingRecord> decode_reading(ByteView value) {
   for (uint64_t left = in.varint(); left > 0 && in.ok(); --left)
     out.pins.push_back({std::string(in.sized()), in.varint(), in.fixed<uint64_t>()});
   if (!in.ok() || !in.at_end()) return fail(errors::malformed, "reading record");
+  if (!out.pins.empty() && out.pins.back().target.starts_with('\0')) {
+    const ReadingRecord::Pin& last = out.pins.back();
+    out.facts = {last.target.substr(1), last.until, static_cast<int64_t>(last.rules)};
+    out.pins.pop_back();
+  }
   return out;
 }
 

@@ -5,7 +5,9 @@
 //     replacement, or u8 0
 //   a/r/ <8 generation id>     reading, version 1. A generation without this record has LineRules{}
 //     u8 version; sized path; u64 id of the rules; u8 1 if the pins are complete; varint number of pins, each: sized
-//     target, varint until, u64 id of its rules
+//     target, varint until, u64 id of its rules.
+//     FileFacts have the form of a last pin, which release 0.4.0 ignores because no target has its name: a zero byte
+//     and the fields in place of the target, old_end, and old_time_ns
 #pragma once
 
 #include <cstdint>
@@ -22,6 +24,15 @@ namespace ph::agent {
 extern const std::string_view kRulesPrefix;
 extern const std::string_view kReadingPrefix;
 
+/// The facts that the agent has learned when it first saw a file. They become parts of events, so they must be the
+/// same when a line is read again, although the file may have changed and its container may be gone.
+struct FileFacts {
+  std::string fields;       // of docker_fields()
+  uint64_t old_end = 0;     // the lines up to here are much older than the agent,
+  int64_t old_time_ns = 0;  // and have this modification time as their own time
+  bool operator==(const FileFacts&) const = default;
+};
+
 struct ReadingRecord {
   /// A target may have got the lines below `until`, converted by these rules.
   struct Pin {
@@ -34,6 +45,7 @@ struct ReadingRecord {
   uint64_t rules = 0;     // of the run that wrote the record
   bool complete = false;  // written at a stop: no target has lines behind its pins
   std::vector<Pin> pins;  // ascending for each target
+  FileFacts facts{};
   bool operator==(const ReadingRecord&) const = default;
 };
 

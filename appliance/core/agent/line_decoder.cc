@@ -75,13 +75,13 @@ void add_record(DecodedLines& to, PlacedRecord record, StreamParts& parts, const
                       record.hurried, earlier});
 }
 
-/// Returns the parts of lines that continue behind `before`. If the last record is such a part of this file, the caller
-/// has hurried, and has had the parts as a line.
-StreamParts parts_in(ByteView before, LogFormat format, bool of_this_file) {
+/// Returns the parts of lines that continue behind `before`. With `as_read`, a last record that is such a part shows
+/// that the caller has hurried, and has had the parts as a line.
+StreamParts parts_in(ByteView before, LogFormat format, bool as_read) {
   StreamParts out;
   std::string buffer;
   std::array<bool, 3> found{};  // the end of the previous line of each stream
-  for (bool last = of_this_file; before.ends_with('\n') && !(found[0] && found[1]); last = false) {
+  for (bool last = as_read; before.ends_with('\n') && !(found[0] && found[1]); last = false) {
     before.remove_suffix(1);
     const ByteView line = before.substr(before.rfind('\n') + 1);
     before.remove_suffix(line.size());
@@ -112,20 +112,65 @@ size_t parts_until_character_end(std::span<const PlacedRecord> parts) {
   return parts.size();
 }
 
-void decode_container_lines(const SourceBytes& source, DecodedLines& out) {
-  StreamParts parts = parts_in(source.before, source.format, source.position > 0);
-  if (source.has_filters && source.position > 0) {
-    StreamParts all = parts_in(source.before, source.format, false);
-    for (size_t i = 0; i < parts.size(); ++i)
-      if (parts[i].text.empty()) parts[i].earlier = std::move(all[i].text);
+/// Ends the lines that are open behind `records` with their parts in the next file. Returns false, and changes nothing,
+/// unless all of them end there.
+bool join_next_file(std::span<PlacedRecord> records, const SourceBytes& source, DecodedLines& out) {
+  std::array<PlacedRecord*, 3> last{};
+  std::array<std::string, 3> texts;
+  std::array<uint64_t, 3> ends{};
+  size_t size = 0;
+  for (PlacedRecord& record : records) {
+    last[record.stream] = record.continues ? &record : nullptr;
+    size += record.text.size();
   }
+  const SourceBytes next{source.next, 0, source.encoding, source.format, source.line_max};
+  for_each_record(next, out.kept, [&](const PlacedRecord& record) {
+    if (!last[record.stream] || ends[record.stream] > 0) return;
+    texts[record.stream].append(record.text);
+    size += record.text.size();
+    if (!record.continues) ends[record.stream] = record.end;
+  });
+  if (size > source.line_max || (last[0] && ends[0] == 0) || (last[1] && ends[1] == 0)) return false;
+  for (size_t stream = 0; stream < out.joined_until.size(); ++stream) {
+    if (!last[stream]) continue;
+    last[stream]->text = out.kept.keep(std::string(last[stream]->text) + texts[stream]);
+    last[stream]->continues = false;
+    out.joined_until[stream] = ends[stream];
+  }
+  return true;
+}
+
+/// Returns the parts that the first lines of a read continue. Those in the previous file have become a line there.
+StreamParts first_parts(const SourceBytes& source) {
+  const size_t own = std::min<uint64_t>(source.before.size(), source.position);
+  StreamParts parts = parts_in(source.before.substr(source.before.size() - own), source.format, true);
+  if (source.has_filters) {
+    const StreamParts all = parts_in(source.before, source.format, false);
+    for (size_t i = 0; i < parts.size(); ++i)
+      parts[i].earlier = all[i].text.substr(0, all[i].text.size() - parts[i].text.size());
+  }
+  for (size_t i = 0; i < source.joined_until.size(); ++i)
+    if (source.position < source.joined_until[i]) parts[i] = {};
+  return parts;
+}
+
+void decode_container_lines(const SourceBytes& source, DecodedLines& out) {
+  StreamParts parts = first_parts(source);
   std::vector<PlacedRecord> records;  // from the first split line on
+  size_t end = 0;
   out.oversize = for_each_record(source, out.kept, [&](const PlacedRecord& record) {
+    const size_t begin = std::exchange(end, record.end);
+    if (record.stream != ContainerRecord::none && source.position + end <= source.joined_until[record.stream]) {
+      if (begin == out.passed) out.passed = end;
+      return;
+    }
     if (records.empty() && !record.continues) return add_record(out, record, parts, source);
     records.push_back(record);
   });
+  const bool has_next = !source.next.empty() && end == source.bytes.size();
   for (std::span<PlacedRecord> rest = records; !rest.empty();) {
     size_t count = records_until_line_ends(rest);
+    if (count == 0 && has_next && join_next_file(rest, source, out)) count = rest.size();
     if (count == 0) {
       out.waits = !out.lines.empty() || !(source.hurry || source.ends || out.oversize);
       if (out.waits) break;
@@ -148,6 +193,10 @@ ByteView KeptTexts::keep(ByteView text) {
   std::vector<char>& chunk = chunks_.back();
   chunk.insert(chunk.end(), text.begin(), text.end());
   return {chunk.data() + chunk.size() - text.size(), text.size()};
+}
+
+bool ends_within_line(ByteView last_bytes, LogFormat format) {
+  return std::ranges::any_of(parts_in(last_bytes, format, false), [](const LineParts& of) { return !of.text.empty(); });
 }
 
 DecodedLines decode_lines(const SourceBytes& source) {

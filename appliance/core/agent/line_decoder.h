@@ -3,9 +3,10 @@
 // A container can write to stderr between the parts of a line on stdout. The lines of such records are decoded only
 // when both streams are at a line end, and each one ends at its last record. The first parts of a line can therefore
 // lie before the end of the previous line. A read that begins there needs the bytes before it. So does the beginning of
-// a file, because a rotation can come between two parts.
+// a file, because a rotation can come between two parts. Such a line belongs to the file of its first part.
 #pragma once
 
+#include <array>
 #include <cstdint>
 #include <list>
 #include <optional>
@@ -28,6 +29,8 @@ struct SourceBytes {
   bool ends = false;         // the file has no further bytes, so a last line needs no newline
   bool hurry = false;        // if the first line is split and its last part is missing, its first parts are a line
   bool has_filters = false;  // the rest of such a line then needs those parts, because a secret may span both
+  ByteView next{};           // the beginning of the next file of the log, if `bytes` reach the end of this one
+  std::array<uint64_t, 2> joined_until{};  // by stream: the previous file has made a line of the records up to here
 };
 
 /// Texts that are no part of the source. They keep their addresses when the object moves.
@@ -51,9 +54,14 @@ struct DecodedLines {
   };
   KeptTexts kept;
   std::vector<Line> lines;
-  bool oversize = false;  // the line of the file behind them is longer than line_max
-  bool waits = false;     // the line behind them is split, and its last part is missing
+  bool oversize = false;                   // the line of the file behind them is longer than line_max
+  bool waits = false;                      // the line behind them is split, and its last part is missing
+  size_t passed = 0;                       // bytes at the beginning that have only records of SourceBytes::joined_until
+  std::array<uint64_t, 2> joined_until{};  // by stream: a line has the records of `next` up to here
 };
+
+/// Returns true if these last bytes of a file end within a split line.
+bool ends_within_line(ByteView last_bytes, LogFormat format);
 
 DecodedLines decode_lines(const SourceBytes& source);
 /// Returns the lines of this file that end in `before`, with their ends in it.

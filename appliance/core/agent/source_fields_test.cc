@@ -22,6 +22,16 @@ TEST(SourceFields, follow_from_both_paths_of_the_kubelet) {
   EXPECT_EQ(stderr_fields("/var/lib/docker/containers/0af3/0af3-json.log"), "stream=stderr ");
 }
 
+TEST(SourceFields, only_the_trees_of_runtimes_have_a_format) {
+  const std::string id(64, 'a');
+  for (const std::string& path : {std::string("/var/log/pods/shop_cart_1f/web/0.log.20270102-030405"),
+                                  "/mnt/shop_cart_" + id.substr(32) + "/web/3.log", "/x/cart_shop_web-" + id + ".log"})
+    EXPECT_EQ(format_of_path(path), LogFormat::cri) << path;
+  EXPECT_EQ(format_of_path("/data/" + id + "/" + id + "-json.log.1"), LogFormat::docker);
+  for (const char* path : {"/srv/a_b_c/web/0.log", "/var/log/pods/app.log", "/containers/a_b_c-1.log", "/a/b-json.log"})
+    EXPECT_EQ(format_of_path(path), LogFormat::lines) << path;
+}
+
 TEST(SourceFields, are_masked) {
   const auto filter = filter::Filter::make({{.keep = "GET"}, {.mask = "cart"}}).value();
   EXPECT_EQ(stderr_fields("/shop_cart-7d_1f/web/0.log", filter.get()),

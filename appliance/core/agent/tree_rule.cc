@@ -24,6 +24,32 @@ std::string_view without_log(std::string_view name) {
   return name.size() > 4 && name.ends_with(".log") ? name.substr(0, name.size() - 4) : name;
 }
 
+/// Returns a path without its dates, so that a log has one category, and not one for each day. A time and an index go
+/// too if they follow a date at the end. Other numbers stay, because web-1 and web-2 are different logs.
+std::string without_dates(std::string_view path) {
+  static const std::string year = R"((?:19[7-9]\d|20\d\d))", month = "(?:0[1-9]|1[0-2])",
+                           day = R"((?:0[1-9]|[12]\d|3[01]))";
+  static const std::string end = R"((?:[-_.T]?\d\d(?:[-_.:]?\d\d){0,2}(?:\.\d{3,9})?Z?)?(?:[-_.]\d{1,4})?$)";
+  // The groups: the bytes before the date, and the separator behind it.
+  const auto pattern = [](const std::string& date) {
+    return R"((^|[-_./]|[^\d]))" + date + "(?:" + end + R"(|(?:T[\d:]+Z?)?([-_./])))";
+  };
+  static const std::array<RE2, 3> forms = {
+      RE2(pattern(year + "[-_./]?" + month + "[-_./]?" + day), RE2::Latin1),
+      RE2(pattern(day + "[-_.]" + day + "[-_.]" + year), RE2::Latin1),
+      RE2(pattern(year + "[-/]" + month), RE2::Latin1),
+  };
+  std::string out(path);
+  for (const RE2& form : forms)
+    for (std::array<re2::StringPiece, 3> found; form.Match(out, 0, out.size(), RE2::UNANCHORED, found.data(), 3);) {
+      const std::string_view before(found[1].data(), found[1].size()), behind(found[2].data(), found[2].size());
+      std::string rest(before.find_first_of("-_./") == 0 ? "" : before);
+      if (!before.empty() && !behind.empty()) rest += before == "/" ? before : behind;
+      out.replace(static_cast<size_t>(found[0].data() - out.data()), found[0].size(), rest);
+    }
+  return out;
+}
+
 /// A name that is too long ends with its hash, so that two files do not share it.
 std::string valid_category(std::string text) {
   const uint64_t hash = fnv1a(text);
@@ -77,9 +103,11 @@ std::expected<std::string, std::string_view> TreeRule::category_of(std::string_v
   if (std::ranges::none_of(tree_.include, fits)) return std::unexpected("no pattern of `include` matches it");
   if (std::ranges::any_of(tree_.exclude, fits)) return std::unexpected("a pattern of `exclude` matches it");
 
-  const std::string base = base_name(original);
-  std::array<std::string_view, kPathFields.size()> values{std::string_view(tree_.dir).substr(tree_.dir.rfind('/') + 1),
-                                                          without_log(path), without_log(original), without_log(base)};
+  const std::string base = base_name(original), undated = without_dates(without_log(path));
+  std::array<std::string_view, kPathFields.size()> values{
+      std::string_view(tree_.dir).substr(tree_.dir.rfind('/') + 1),
+      undated == without_log(path) ? std::string_view(undated) : without_log(undated), without_log(original),
+      without_log(base)};
   if (pattern_) {
     std::array<re2::StringPiece, 1 + kNumberedFields> groups;
     if (!pattern_->Match(path, 0, path.size(), RE2::UNANCHORED, groups.data(), groups.size()))
@@ -92,7 +120,10 @@ std::expected<std::string, std::string_view> TreeRule::category_of(std::string_v
       rest.remove_prefix(std::min(values[i].size() + 1, rest.size()));
     }
   }
-  return valid_category(category_.join(values));
+  std::string category = category_.join(values);
+  // If the path was only a date, the default template gives "app", and not "app_unknown".
+  if (undated.empty() && tree_.category == Tree{}.category) category = values[0];
+  return valid_category(std::move(category));
 }
 
 bool TreeRule::excludes_directory(std::string_view directory) const {

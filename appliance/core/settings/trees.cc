@@ -2,7 +2,9 @@
 
 #include <algorithm>
 #include <set>
+#include <span>
 
+#include "base/mask.h"
 #include "core/agent/tree_rule.h"
 #include "core/settings/paths.h"
 
@@ -26,6 +28,34 @@ void check_tree_path(std::string& path, const Settings& settings, Place place, D
     if (paths_overlap(path, directory))
       return out.error(place, "[[agent.directory]]: " + in_quotes(path) + " and " + key + " overlap",
                        "the agent would send the node's own files");
+}
+
+/// Returns true if a name can match both patterns, as far as their beginnings and ends show.
+bool masks_overlap(std::string_view a, std::string_view b) {
+  if (!a.contains('*')) return mask_matches(b, a);
+  if (!b.contains('*')) return mask_matches(a, b);
+  const size_t head = std::min(a.find('*'), b.find('*'));
+  const size_t tail = std::min(a.size() - a.rfind('*'), b.size() - b.rfind('*')) - 1;
+  return a.substr(0, head) == b.substr(0, head) && a.ends_with(b.substr(b.size() - tail));
+}
+
+/// Returns true if {dir} should keep the files of two trees apart, but is the same for both.
+bool categories_collide(const Tree& a, const Tree& b) {
+  const auto overlaps = [&](const std::string& mask) {
+    return std::ranges::any_of(b.include, [&](const std::string& other) { return masks_overlap(mask, other); });
+  };
+  return a.dir != b.dir && a.dir.contains('/') && b.dir.ends_with(a.dir.substr(a.dir.rfind('/'))) &&
+         a.category == b.category && a.category.contains("{dir}") && a.path_regex == b.path_regex &&
+         std::ranges::any_of(a.include, overlaps);
+}
+
+/// One category has one route and one set of readers, so those of one directory would get the logs of the other.
+void check_collision(std::span<const Tree> earlier, const Tree& tree, Place place, Diagnostics& out) {
+  const auto other = std::ranges::find_if(earlier, [&](const Tree& each) { return categories_collide(each, tree); });
+  if (other == earlier.end()) return;
+  out.unsafe(
+      place, "the files of " + in_quotes(other->dir) + " and " + in_quotes(tree.dir) + " would get the same categories",
+      "write a name in place of {dir}, such as `category = \"shop_{path}\"`; the same one if they belong together");
 }
 
 void check_without_dir(Agent& agent, const At& at, Diagnostics& out) {
@@ -56,8 +86,9 @@ const Table<Tree>& tree_table() {
           texts("exclude", &Tree::exclude, "Patterns for files that the agent does not start to read.")
               .like("[\"debug/*\"]"),
           text("category", &Tree::category,
-               "Template of the category. {dir}: the last name in dir. {path}: the path below dir. {name}: the file's "
-               "name. {base}: that name without dates and indexes. {1} to {9}: the parts of the path, or the groups of "
+               "Template of the category. {dir}: the last name in dir. {path}: the path below dir, without dates. "
+               "{name}: the file's name. {base}: that name without dates and indexes. {1} to {9}: the parts of the "
+               "path, or the groups of "
                "path_regex. \".log\" is removed, and a slash "
                "becomes _."),
           text("path_regex", &Tree::path_regex,
@@ -68,7 +99,11 @@ const Table<Tree>& tree_table() {
                 "link. Links may always lead into the dir of any table.")
               .like("[\"/var/lib/docker/containers\"]"),
           encoding_key(&Tree::encoding, "Overrides agent.category.encoding.").like("\"utf-16\""),
-          log_format_key(&Tree::format, "Overrides agent.category.format.").like("\"cri\""),
+          log_format_key(
+              &Tree::format,
+              "Overrides agent.category.format. Without either, the logs in the trees of the kubelet and of Docker are "
+              "recognized by their paths.")
+              .like("\"cri\""),
           start_at_key(&Tree::start_at, "Overrides agent.start_at.").like("\"end\""),
           ignore_older_key(&Tree::ignore_older, "Overrides agent.ignore_older."),
           texts("trusted_owners", &Tree::trusted_owners, "Adds to agent.trusted_owners, for dir and links_into.")
@@ -88,6 +123,7 @@ void check_trees(Settings& settings, const At& at, Diagnostics& out) {
     if (!listed.insert(tree.dir).second)
       out.error(row.place("dir"), "a second [[agent.directory]] for " + in_quotes(tree.dir),
                 "one table can make several categories: see `category` and `path_regex`");
+    check_collision(std::span(settings.agent->directories).first(i), tree, row.place("dir"), out);
     for (size_t link = 0; link < tree.links_into.size(); ++link)
       check_tree_path(tree.links_into[link], settings, row.item("links_into", link), out);
     for (const auto& [key, masks] : {std::pair("include", &tree.include), {"exclude", &tree.exclude}})

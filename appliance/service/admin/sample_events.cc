@@ -49,6 +49,7 @@ settings::AgentCategory reading_of(const Explanation& sample) {
   });
   settings::AgentCategory out = found == agent->categories.end() ? settings::AgentCategory{} : *found;
   if (const auto tree = agent::tree_of(agent->directories, sample.sample); tree && sample.kind == SampleKind::file) {
+    if (out.format == agent::LogFormat::lines) out.format = agent::format_of_path(sample.sample);
     out.format = agent->directories[*tree].format.value_or(out.format);
     out.encoding = agent->directories[*tree].encoding.value_or(out.encoding);
   }

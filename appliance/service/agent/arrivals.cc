@@ -78,6 +78,12 @@ void Arrivals::note(Generation& g, bool found) {
   touch(g);
 }
 
+bool Arrivals::is_older_than_agent(const Generation& g) const {
+  // An own time costs a table and the slower way of reading, which a few minutes are not worth.
+  constexpr Duration kOld = std::chrono::minutes(10);
+  return g.seen.modified_ns > 0 && from_unix_ms(g.seen.modified_ns / 1'000'000) + kOld < earliest_;
+}
+
 void Arrivals::limit(Generation& g) {
   const auto thin = [this](Generation& large) {
     log_info("arrival_times_merged", {{"path", parts_.path(large)}, {"parts", large.arrivals.times.parts()}});

@@ -27,6 +27,9 @@ class Arrivals {
   /// Gives a time to the bytes of the generation that have none. `found`: the agent has not watched the file while they
   /// were written.
   void note(Generation& g, bool found = false);
+  /// Returns true if the file was last changed long before the first start of the agent, which is the time of its
+  /// bytes.
+  bool is_older_than_agent(const Generation& g) const;
   /// The targets may have passed lines of the generation, or its times have changed.
   void touch(const Generation& g);
   /// Removes the stored times with the next write of the ledger.

@@ -7,6 +7,7 @@
 #include "base/coding.h"
 #include "core/agent/base_filters.h"
 #include "core/agent/tree_rule.h"
+#include "port/read_range.h"
 #include "service/agent/agent_source.h"
 #include "service/agent/ledger.h"
 
@@ -17,6 +18,15 @@ void add_pin(Cursor& c, uint64_t until, const Conversion* conversion) {
   if (until <= c.settled || (!c.events.pinned.empty() && until <= c.events.pinned.back().until)) return;
   if (!c.events.pinned.empty() && c.events.pinned.back().conversion == conversion) c.events.pinned.pop_back();
   c.events.pinned.push_back({until, conversion});
+}
+
+/// Docker writes this file before it starts the container. Returns no fields if it cannot be read.
+std::string read_docker_fields(const Parts& parts, const Generation& g) {
+  constexpr uint64_t kConfigMax = 1024UL * 1024;
+  const auto file = parts.tree.open_file(g.directory, std::string(kDockerConfig));
+  const auto stat = file ? (*file)->stat() : std::unexpected(file.error());
+  if (!stat || stat->size > kConfigMax) return {};
+  return docker_fields(port::read_range(**file, 0, stat->size).value_or(""));
 }
 
 }  // namespace
@@ -76,9 +86,17 @@ Result<> Conversions::load(const std::function<Result<>(const Error&, ByteView k
   return {};
 }
 
-void Conversions::choose(Generation& g) {
+/// A link of the kubelet may lead to a log of Docker, so the path of the file itself comes first.
+LogFormat Conversions::default_format(const Generation& g) const {
+  if (!in_tree(g.directory)) return LogFormat::lines;
+  const LogFormat own = format_of_path(parts_.path(g));
+  return own != LogFormat::lines ? own : format_of_path(g.settings.shown_path);
+}
+
+void Conversions::choose(Generation& g, LogFormat by_default) {
   LineRules rules;
   if (g.settings.options) rules = {g.settings.options->encoding, g.settings.options->format};
+  if (rules.format == LogFormat::lines) rules.format = by_default;
   if (const auto index = tree_of(parts_.options.directories, g.settings.shown_path)) {
     const Tree& tree = parts_.options.directories[*index];
     rules = {tree.encoding.value_or(rules.encoding), tree.format.value_or(rules.format)};
@@ -100,7 +118,11 @@ void Conversions::restore(Generation& g, const ReadingRecord& record) {
   g.settings.shown_path = !record.path.empty() ? record.path
                           : g.in_hidden()      ? parts_.path(g.group, "")
                                                : parts_.path(g);
-  choose(g);
+  g.settings.facts = record.facts;
+  // A log that was begun as plain lines stays so until its rotation, so that no file changes its form halfway.
+  const Conversion* const stored = with_id(record.rules);
+  const bool plain = record.rules == 0 || (stored && stored->rules.format == LogFormat::lines);
+  choose(g, plain ? LogFormat::lines : default_format(g));
   if ((!g.readable() && !g.tail.copied.exists()) || g.cursors.empty()) return;
   const bool stopped = parts_.last_run.stopped_cleanly;
   uint64_t size = UINT64_MAX;  // a file under another name is a rotation, which does not grow
@@ -127,9 +149,17 @@ void Conversions::restore(Generation& g, const ReadingRecord& record) {
 }
 
 void Conversions::begin(Generation& g) {
-  choose(g);
+  choose(g, default_format(g));
+  if (g.settings.conversion && g.settings.conversion->rules.format == LogFormat::docker)
+    g.settings.facts.fields = read_docker_fields(parts_, g);
   if (g.settings.conversion || in_tree(g.directory) || (g.settings.route && !g.settings.route->node_name.empty()))
     write(g, false);
+}
+
+void Conversions::date_by_file(Generation& g) {
+  g.settings.facts.old_end = g.size;
+  g.settings.facts.old_time_ns = g.seen.modified_ns;
+  write(g, false);
 }
 
 void Conversions::stop(Generation& g) {
@@ -145,6 +175,7 @@ void Conversions::stop(Generation& g) {
 ReadingRecord Conversions::record_of(const Generation& g) {
   const auto id = [](const Conversion* conversion) { return conversion ? conversion->id : 0; };
   ReadingRecord record{g.settings.shown_path, id(g.settings.conversion)};
+  record.facts = g.settings.facts;
   for (const auto& c : g.cursors)
     for (const PinnedConversion& pin : c->events.pinned)
       if (pin.until > c->settled) record.pins.push_back({c->source->target(), pin.until, id(pin.conversion)});
@@ -166,7 +197,7 @@ void Conversions::write(Generation& g, bool complete) {
 
 SourceFields Conversions::fields_of(const Generation& g, const Conversion* conversion) {
   if (!conversion || conversion->rules.format == LogFormat::lines) return {};
-  return container_fields(g.settings.shown_path, conversion->filter.get());
+  return container_fields(g.settings.shown_path, conversion->filter.get(), g.settings.facts.fields);
 }
 
 PinnedConversion Conversions::at_read(const Cursor& c) {

@@ -34,6 +34,8 @@ class Conversions {
   Result<> load(const std::function<Result<>(const Error&, ByteView key)>& damaged);
   /// Sets the conversion of a new generation.
   void begin(Generation& g);
+  /// Gives the present lines of a new generation the modification time of their file as their own time.
+  void date_by_file(Generation& g);
   /// Writes the pins of a generation at a stop, if a target has reported lines that it never sent.
   void stop(Generation& g);
 
@@ -46,7 +48,8 @@ class Conversions {
  private:
   Result<Conversion*> make(LineRules rules);
   const Conversion* with_id(uint64_t id) const;
-  void choose(Generation& g);
+  LogFormat default_format(const Generation& g) const;
+  void choose(Generation& g, LogFormat by_default);
   void restore(Generation& g, const ReadingRecord& record);
   void write(Generation& g, bool complete);
 

@@ -5,6 +5,7 @@
 // deleting the file, is a struct of its own, whose comment names the code that has this job.
 #pragma once
 
+#include <array>
 #include <cstdint>
 #include <list>
 #include <memory>
@@ -15,6 +16,7 @@
 
 #include "base/ids.h"
 #include "base/time.h"
+#include "core/agent/conversion_records.h"
 #include "core/agent/event_packer.h"
 #include "core/agent/fingerprint.h"
 #include "core/agent/records.h"
@@ -113,7 +115,8 @@ struct EventProgress {
   std::optional<Instant> split_since;    // the line at `read` has waited for its last part since then
   std::optional<Instant> awaited_until;  // younger files wait for its last event until then
   CopyPlace copy_place;
-  uint64_t read_before = 0;  // the run before has handed out at least these positions
+  uint64_t read_before = 0;          // the run before has handed out at least these positions
+  bool sent_by_earlier_run = false;  // it had a receiver, which may have further positions
 };
 
 /// What a target does with the reserved positions of a cursor (reserved_positions.h).
@@ -184,6 +187,9 @@ struct FileSettings {
   const Conversion* conversion = nullptr;    // null: the lines stay as they are
   const RouteOptions* route = nullptr;
   std::string shown_path;  // by which the file was selected, without the suffix of a rotation
+  FileFacts facts;
+  /// By stream: the records up to here are the last parts of a line of the previous file (container_rotations.h).
+  std::array<uint64_t, 2> joined_until{};
 };
 
 /// The last observations of the file by the Scanner.

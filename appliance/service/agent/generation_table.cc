@@ -137,6 +137,7 @@ Generation& GenerationTable::load(GenerationRecord record, std::map<std::string,
       c->end = r.end;
       c->window = c->record.window = r.window;
       c->receivers = std::move(r.receivers);
+      c->events.sent_by_earlier_run = !c->receivers.empty();
       c->reservation.durable = c->reservation.asked = c->reservation.sent_below = r.reserved;
       c->reservation.read_when_asked = r.settled;
       uint64_t far = c->far;
@@ -257,6 +258,7 @@ Generation& GenerationTable::create(Place place, const port::FileStat& stat, uin
   if (parts_.options.begins_at || (start > 0 && start <= stat.size))
     for (auto& c : g.cursors) continue_at(*c, start, 0);
   grown(g, stat.size);
+  if (g.size > start && parts_.ledger->arrivals().is_older_than_agent(g)) parts_.conversions->date_by_file(g);
   parts_.retirement->consider(g);
   return g;
 }

@@ -152,7 +152,7 @@ SourceReader::Outcome SourceReader::read_unlocked(Cursor& c, port::File& f, size
   Outcome outcome;
   const uint64_t file_size = g.size;
   if (*c.in_oversize && parts_.options.on_oversize != Oversize::split) return skip_rest(c, f, reading.encoding);
-  const bool by_event = (g.settings.options && g.settings.options->multiline) ||
+  const bool by_event = c.read < g.settings.facts.old_end || (g.settings.options && g.settings.options->multiline) ||
                         (g.settings.route && !g.settings.route->time_key.empty());
   if (!*c.in_oversize && (by_event || reading.conversion || reading.until != UINT64_MAX))
     return read_converted(c, f, bytes_max, reading);

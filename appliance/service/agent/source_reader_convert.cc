@@ -5,31 +5,41 @@
 #include "codec/event/passed_over.h"
 #include "core/agent/line_encoding.h"
 #include "port/read_range.h"
+#include "service/agent/container_rotations.h"
 #include "service/agent/conversions.h"
 #include "service/agent/source_reader.h"
 
 namespace ph::agent {
 namespace {
 
-constexpr size_t kRotationsMax = 1000;  // files of a group; with more, a line is not joined over a rotation
+// A split line may continue in a file that does not exist yet, and whose arrival wakes no reader of this one.
+constexpr Duration kRotationPoll = std::chrono::milliseconds(250);
 
-/// Returns up to `size` bytes before the cursor. They continue in the previous rotation of the file, if that exists.
-Result<std::string> bytes_before(const Parts& parts, const Cursor& c, port::File& file, size_t size) {
-  const Generation& g = *c.generation;
-  const size_t own = std::min<uint64_t>(c.read, size);
-  PH_ASSIGN(std::string out, port::read_range(file, c.read - own, own));
-  const Generation* previous = nullptr;
-  if (own < size && parts.table->group_size(g.group) <= kRotationsMax)
-    parts.table->each_in_group(g.group, [&](const Generation& other) {
-      if (other.order < g.order && other.readable() && other.settings.shown_path == g.settings.shown_path)
-        previous = &other;
-    });
-  if (!previous) return out;
-  const auto opened = parts.tree.open_file(previous->directory, previous->name);
-  const auto stat = opened ? (*opened)->stat() : std::unexpected(opened.error());
-  if (!stat || identity_of(*stat) != previous->identity) return out;
-  const size_t rest = std::min<uint64_t>(stat->size, size - own);
-  return port::read_range(**opened, stat->size - rest, rest).value_or("") + out;
+void date_old_lines(DecodedLines& decoded, uint64_t position, const FileFacts& facts) {
+  for (DecodedLines::Line& line : decoded.lines) {
+    if (position + line.source_end > facts.old_end) break;
+    if (!line.time_ns) line.time_ns = facts.old_time_ns;
+  }
+}
+
+/// Returns true while the previous file may still take the first records of this one into its last line.
+bool awaits_previous_file(const Parts& parts, Cursor& c, const SourceBytes& source, Duration patience) {
+  if (source.before.empty() || !previous_file_is_unread(parts, c) || !ends_within_line(source.before, source.format))
+    return false;
+  if (!c.events.split_since) c.events.split_since = parts.loop.now();
+  return parts.loop.now() - *c.events.split_since < patience;
+}
+
+/// `more`: the file has further bytes.
+DecodedLines decode_over_rotation(const Parts& parts, const Cursor& c, SourceBytes source, bool more) {
+  DecodedLines decoded = decode_lines(source);
+  if (more || (!decoded.waits && std::ranges::none_of(decoded.lines, &DecodedLines::Line::open))) return decoded;
+  const std::string next = bytes_of_next_file(parts, *c.generation, source.line_max);
+  if (next.empty()) return decoded;
+  source.next = next;
+  decoded = decode_lines(source);
+  note_joined(parts, c, decoded.joined_until);
+  return decoded;
 }
 
 }  // namespace
@@ -71,6 +81,8 @@ SourceReader::Outcome SourceReader::read_converted(Cursor& c, port::File& file, 
   const auto before = looks_back ? bytes_before(parts_, c, file, most) : std::string();
   if (!before) return lost(g, before.error());
   source.before = *before;
+  source.joined_until = g.settings.joined_until;
+  if (c.read == 0 && awaits_previous_file(parts_, c, source, kSplitPatience)) return {.again = kRotationPoll};
 
   for (size_t limit = packing.bytes_max;; limit = limit < limits::kBlockBytesMax ? limits::kBlockBytesMax : most) {
     const auto want = static_cast<size_t>(std::min<uint64_t>(g.size - c.read, limit));
@@ -85,13 +97,14 @@ SourceReader::Outcome SourceReader::read_converted(Cursor& c, port::File& file, 
     const bool ends = g.final_size == c.read + t.size && outcome.stat.size == *g.final_size;
     source.ends = ends && (reading.conversion || reading.until != UINT64_MAX);
     source.hurry = full || (!more && waited >= kSplitPatience);
-    DecodedLines decoded = decode_lines(source);
+    DecodedLines decoded = decode_over_rotation(parts_, c, source, more);
     const bool has_lines = !decoded.lines.empty();
     // The times of the records end the event of a silent stream. If they stand still, this node's clock does.
     const bool blocked =
         multiline && has_lines &&
         multiline->join(decoded, source, decoded.oversize || full || (!more && tail_is_whole(c, outcome)),
                         !more && waited >= multiline->options().timeout);
+    date_old_lines(decoded, c.read, g.settings.facts);
     PackedEvents events = pack_events(decoded, head_of(c, {}), packing);
     if (events.source_bytes > 0) {
       parts_.stats.joined_events += events.joined_events;
@@ -103,6 +116,8 @@ SourceReader::Outcome SourceReader::read_converted(Cursor& c, port::File& file, 
                            .parts_before = events.parts_before,
                            .converted = t.size + before->size()}};
     }
+    if (decoded.passed > 0)
+      return {.read = gap(c, c.read + decoded.passed, t.window(c.read, decoded.passed), event::kPassedOver)};
     if (events.at_until) {  // no target has had this event as a whole
       std::ranges::find(c.events.pinned, reading.until, &PinnedConversion::until)->until = c.read;
       const auto next = reading_of(c, file);
@@ -114,7 +129,7 @@ SourceReader::Outcome SourceReader::read_converted(Cursor& c, port::File& file, 
     if (blocked && !c.events.split_since) c.events.split_since = parts_.loop.now();
     if (decoded.waits && !has_lines) {
       if (!c.events.split_since) c.events.split_since = parts_.loop.now();
-      outcome.again = kSplitPatience - waited;
+      outcome.again = std::min(kSplitPatience - waited, kRotationPoll);
     }
     return outcome;
   }

@@ -23,7 +23,7 @@ constexpr Duration kMovingFor = 2s;
 constexpr Duration kFreedWithin = 1s;
 
 bool tails_pods(const Tree& tree) {
-  return tree.format == LogFormat::cri || path_below("/var/log/pods", tree.dir) ||
+  return tree.format == LogFormat::cri || tree.dir.ends_with("/pods") || path_below("/var/log/pods", tree.dir) ||
          path_below("/var/log/containers", tree.dir);
 }
 
