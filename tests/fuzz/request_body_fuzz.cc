@@ -43,17 +43,15 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   for (const char* encoding : {"deflate", "zstd", "snappy", "lz4"})
     if (const auto plain = ph::intake::find_encoding(encoding)->decode(body, kLineMax)) need(plain->size() <= kLineMax);
   ph::intake::BadRecords records;
-  for (ph::intake::BadRecords* const bad : {&records, static_cast<ph::intake::BadRecords*>(nullptr)}) {
-    for (const BodyFormat format : {BodyFormat::lines, BodyFormat::ndjson, BodyFormat::json})
-      if (const auto lines = ph::intake::body_lines(ph::Slice(nullptr, body), format, kLineMax, bad))
-        check(lines->view(), format != BodyFormat::lines, true);
-    if (const auto lines = ph::intake::msgpack_lines(body, {kLineMax, 100'000}, bad)) check(lines->text.view(), true);
-  }
+  for (const BodyFormat format : {BodyFormat::lines, BodyFormat::ndjson, BodyFormat::json})
+    if (const auto lines = ph::intake::body_lines(ph::Slice(nullptr, body), format, kLineMax, records))
+      check(lines->view(), format != BodyFormat::lines, true);
+  if (const auto lines = ph::intake::msgpack_lines(body, {kLineMax, 100'000}, records)) check(lines->text.view(), true);
   static const auto kNoMatch = ph::filter::Filter::make({{.mask = R"(\b\B)"}}).value();
-  const auto plain = ph::intake::body_lines(ph::Slice(nullptr, body), BodyFormat::json, kLineMax);
-  const auto filtered = ph::intake::filtered_json_lines(ph::Slice(nullptr, body), kLineMax, *kNoMatch, nullptr);
+  const auto plain = ph::intake::body_lines(ph::Slice(nullptr, body), BodyFormat::json, kLineMax, records);
+  const auto filtered = ph::intake::filtered_json_lines(ph::Slice(nullptr, body), kLineMax, *kNoMatch, records);
   need(plain.has_value() == filtered.has_value() && (!plain || plain->view() == filtered->text.view()));
-  need(ph::count_newlines(records.lines) == records.count);
+  need(ph::count_newlines(records.lines) == records.count - records.lost);
   for (const OtlpEncoding encoding : {OtlpEncoding::protobuf, OtlpEncoding::json})
     if (const auto logs = ph::intake::read_otlp_logs(body, encoding, {kLineMax, 100'000}))
       for (const auto& resource : logs->resources) check(resource.lines, true);

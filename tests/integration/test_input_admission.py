@@ -119,7 +119,7 @@ def test_the_category_of_an_otlp_resource_has_no_secret(net):
 
 def test_a_mask_with_a_space_matches_a_json_body(net):
     routes = [{"name": "all", "to": ["files"], "filter": [{"mask": '"password": "(?P<secret>[^"]+)'}, {"drop": '"n": 0'}]}]
-    node = input_node(net, "http", on_bad_record="dead_letter", line_max="1KiB", routes=routes).start()
+    node = input_node(net, "http", line_max="1KiB", routes=routes).start()
     body = json.dumps([{"password": "hunter2", "n": n, "text": "x" * 1024 * (n == 2)} for n in range(3)], indent=1)
     for repeated in (False, True):
         answer = json.loads(post(node, "/events/a", body, {**JSON, "Idempotency-Key": "k"}).body)
@@ -132,7 +132,7 @@ def test_a_mask_with_a_space_matches_a_json_body(net):
 
 
 def test_a_body_that_the_filters_cannot_read_is_refused(net):
-    node = input_node(net, "http", on_bad_record="dead_letter", routes=TWO_FILTERS).start()
+    node = input_node(net, "http", routes=TWO_FILTERS).start()
     for encoding, text, headers in itertools.product(["utf-16-le", "utf-16-be", "utf-32-le", "utf-32-be"],
                                                      ['"pin=1"', "пароль pin=1\r\n"], [{}, JSON, NDJSON]):
         reply = post(node, "/events/a", text.encode(encoding), headers)
@@ -195,7 +195,7 @@ def test_doubles_of_otlp_json_are_exact(net, rng):
 
 
 def test_bad_records_become_masked_dead_letters_once(net):
-    node = input_node(net, "http", on_bad_record="dead_letter", line_max="1KiB", routes=TWO_FILTERS).start()
+    node = input_node(net, "http", line_max="1KiB", routes=TWO_FILTERS).start()
     long = b'"' + b"x" * 1020 + b' password=hunter2"'
     body = b'1\n{"cut": "password=hunter2\nnoise\n' + long + b"\n2\n"
     for repeated in (False, True):
@@ -269,7 +269,7 @@ def test_anchors_do_not_match_the_strings_of_other_json(net):
 
 
 def test_a_bad_json_record_loses_the_secrets_of_its_compact_form(net):
-    node = input_node(net, "http", on_bad_record="dead_letter", routes=MEMBER).start()
+    node = input_node(net, "http", routes=MEMBER).start()
     body = b'[{"password": "S1"},{"password" :\r\n\t"S2", "x, y": NaN, pin: 12 or so}, {"x": NaN}]'
     assert post(node, "/events/a", body, JSON).status == 200
     assert stored(node, "a", 1) == [b'{"password":"<a b>"}']
@@ -285,14 +285,14 @@ def test_a_mask_for_a_member_matches_messagepack_that_is_no_utf8(net):
 
 
 def test_a_request_whose_dead_letters_cannot_be_written_stores_nothing(net, disk):  # noqa: F811
-    node = input_node(net, "http", on_bad_record="dead_letter")
+    node = input_node(net, "http")
     failing = disk(node)
     failing.start()
-    assert post(node, "/events/a", b"only bad", NDJSON).status == 200
+    assert post(node, "/events/b", b"1\nbad", NDJSON).status == 200
     failing.fail("write", node.data / "dead-letters")
     assert post(node, "/events/a", b"1\nbad", NDJSON).status == 503
     failing.heal()
-    assert post(node, "/events/a", b"1\nbad", NDJSON).status == 200 and stored(node, "a", 1) == [b"1"]
+    assert post(node, "/events/a", b"1\nbad", NDJSON).status == 200 and stored(node, "a", 2) == [b"1"]
     check_audit(node)
 
 

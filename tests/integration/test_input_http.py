@@ -43,11 +43,11 @@ def test_curl_sends_lines_json_and_gzip(net):
 
 
 @pytest.mark.parametrize("path, body, headers, status, text", [
-    ("/events/a", b'{}\n{"a": }\n', {"Content-Type": "application/x-ndjson"}, 400, "line 2, column 7"),
-    ("/events/a", b"ok\n" + b"x" * (MIB + 1), {}, 413, "event 2 is longer than input.line_max"),
+    ("/events/a", b'\n{"a": }\n', {"Content-Type": "application/x-ndjson"}, 400, "line 2, column 7"),
+    ("/events/a", b"x" * (MIB + 1), {}, 413, "event 1 is longer than input.line_max"),
     ("/events/a", gzip.compress(b"x\n" * 17 * MIB), {"Content-Encoding": "gzip"}, 413, "input.request_max"),
     ("/events/a", gzip.compress(b"\n" * 9 * MIB), {"Content-Encoding": "gzip"}, 413, "8388608 events"),
-    ("/events/a", b"\x80\x81\xa1k", {"Content-Type": "application/msgpack"}, 400, "MessagePack, byte 5"),
+    ("/events/a", b"\x81\xa1k", {"Content-Type": "application/msgpack"}, 400, "MessagePack, byte 4"),
     ("/events/a", b"\x0a\x00", {"Content-Type": "application/x-protobuf"}, 415, "protocol otlp"),
     ("/events/a", gzip.compress(b"x\n" * 1000)[:-9], {"Content-Encoding": "gzip"}, 400, "gzip"),
     ("/events/a", gzip.compress(b"x\n"), {}, 400, "Content-Encoding"),
@@ -290,7 +290,6 @@ def test_a_cut_request_stores_nothing_and_frees_its_memory(net):
     ({"bind": "*:8080", "insecure_plain": True}, "from anyone"),
     ({"token": [{"name": "a", "secret": "s", "categories": []}]}, "`categories` is empty"),
     ({"token": [{"name": "a", "secret": "s"}, {"name": "b", "secret": "s"}]}, 'token "a" has the same secret'),
-    ({"protocol": "otlp", "on_bad_record": "dead_letter"}, "`on_bad_record` has no effect"),
     ({"protocol": "syslog", "transport": "udp", "proxy_protocol": True}, "`proxy_protocol` has no effect"),
     ({"allow_from": []}, "`allow_from` is empty"),
     ({"allow_from": ["10.0.0.0/33"]}, "no address or network"),

@@ -3,10 +3,8 @@ import json
 
 import pytest
 
-from harness.appending import alarms
 from harness.otlp import export
 from harness.senders import check_audit, input_node, numbers, post, stored
-from harness.waiting import wait_until
 
 JSON = {"Content-Type": "application/json"}
 
@@ -38,7 +36,7 @@ def test_a_long_record_makes_a_partial_success(net):
     reply = post(node, "/v1/logs", request(("a", "short", "x" * 2000)), JSON)
     assert reply.status == 200 and json.loads(reply.body)["partialSuccess"]["rejectedLogRecords"] == "1"
     assert [json.loads(line)["body"] for line in stored(node, "in", 1)] == ["short"] and numbers(node)["refused"] == 1
-    wait_until(lambda: "input.line_max" in alarms(node).get("input_records_lost", ""), 30)
+    assert numbers(node)["dead_lettered"] == 1
     check_audit(node)
 
 
@@ -58,6 +56,6 @@ def test_a_token_reaches_no_other_category_and_does_not_use_up_the_limit(net):
     def status(*services):
         body = request(*((service, "x") for service in services))
         return post(node, "/v1/logs", body, {**JSON, "Authorization": "Bearer s"}).status
-    assert [status("bank"), status("shop"), status("shop", "zoo"), status("shop2")] == [403, 200, 403, 403]
-    assert len(stored(node, "shop", 1)) == 1
+    assert [status("bank"), status("shop"), status("shop", "zoo"), status("shop2")] == [403, 200, 200, 403]
+    assert len(stored(node, "shop", 2)) == 2 and [path.name for path in node.events_dir.glob("[!.]*")] == ["shop"]
     check_audit(node)

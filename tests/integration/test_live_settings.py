@@ -199,7 +199,6 @@ class Everything:
             "input.name": "other",
             "input.transport": {"transport": "udp", "protocol": "syslog", "token": None},
             "input.format": {"format": "json", "protocol": "syslog", "token": None},
-            "input.on_bad_record": {"on_bad_record": "dead_letter", "protocol": "http"},
             "input.allow_anonymous": {"allow_anonymous": True, "token": None},
             **{f"input.{name}": {"tls": True, "ca": ca, "cert": cert, "key": key} for name in ("ca", "cert", "key")},
             "input.token.secret": "another",

@@ -1,9 +1,11 @@
-// BadRecords: the records of one request that are no JSON or too long, for `on_bad_record = "dead_letter"`. Pure.
+// BadRecords: the records of one request that are invalid or too long. They cost no other record of the request, and
+// become dead letters. Pure.
 #pragma once
 
 #include <algorithm>
 #include <cstdint>
 #include <iterator>
+#include <optional>
 #include <string>
 
 #include "base/bytes.h"
@@ -16,18 +18,21 @@ struct BadRecords {
 
   std::string lines;  // a newline within a record becomes a space
   uint64_t count = 0;
-  std::string first_fault;
-};
+  uint64_t lost = 0;  // of them: without a line
+  std::optional<Error> first_fault;
 
-/// Adds a record to `bad`. Returns the Error of `fault()` instead if `bad` is null, or if the record is too long for
-/// it. `fault` runs at most twice for a request, so it may search the body for the place.
-template <class Fault>
-Result<> set_aside(ByteView record, BadRecords* bad, const Fault& fault) {
-  if (!bad || record.size() > BadRecords::kRecordBytesMax) return fault();
-  if (bad->count++ == 0) bad->first_fault = fault().error().detail;
-  std::ranges::replace_copy(record, std::back_inserter(bad->lines), '\n', ' ');
-  bad->lines.push_back('\n');
-  return {};
-}
+  /// Adds a record, which is lost if it is empty or too long. `fault` returns the failure, and runs only for the first
+  /// record, so it may search the body for the place.
+  template <class Fault>
+  void add(ByteView record, const Fault& fault) {
+    if (count++ == 0) first_fault = fault().error();
+    if (record.empty() || record.size() > kRecordBytesMax) {
+      ++lost;
+      return;
+    }
+    std::ranges::replace_copy(record, std::back_inserter(lines), '\n', ' ');
+    lines.push_back('\n');
+  }
+};
 
 }  // namespace ph::intake

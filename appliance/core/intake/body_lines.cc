@@ -108,44 +108,147 @@ void append_json_events(ByteView value, bool array, std::string& out) {
 /// Gets a valid value. With `array`, each of its elements is an event.
 using TakeJson = std::function<void(ByteView value, bool array)>;
 
-/// Divides the invalid array or object at the front of `text` into events and bad records, and returns its size.
-Result<size_t> salvage_json(const JsonBody& body, ByteView text, const TakeJson& take_valid, BadRecords& bad) {
-  const auto take = [&](ByteView record) {
-    if (!body.is_value(record)) return set_aside(record, &bad, [&] { return body.fault_of(record); }).has_value();
-    take_valid(record, false);
-    return true;
-  };
-  const bool array = text.starts_with('[');
-  const auto size = for_each_json_part(text, [&](ByteView part) { return !array || (!part.empty() && take(part)); });
-  if (!size || (!array && !take(text.substr(0, *size)))) return body.fault_of(text);
-  return *size;
-}
+/// Divides a body into valid values and bad records. A record that was cut has no end of its own, so it lasts until a
+/// line begins with a brace, or an object begins as the cut one or the last valid one does.
+class JsonRecords {
+ public:
+  JsonRecords(ByteView body, BadRecords& bad, const TakeJson& take)
+      : values_(body), rest_(body), bad_(bad), take_(take) {}
 
-Result<> for_each_json_value(ByteView body, BadRecords* bad, const TakeJson& take) {
-  const JsonBody values(body);
-  for (size_t at = body.find_first_not_of(kJsonSpace); at != ByteView::npos;
-       at = body.find_first_not_of(kJsonSpace, at)) {
-    const ByteView text = body.substr(at);
-    auto [size, failed] = values.check(text);
-    if (failed && !bad) return values.fault_of(text);
-    if (failed) {
-      PH_ASSIGN(size, salvage_json(values, text, take, *bad));
-    } else {
-      take(text.substr(0, size), text.starts_with('['));
+  Result<> read() {
+    while (skip(kJsonSpace)) {
+      if (!opens(rest_) && rest_.size() <= scalars_end_ && !check_scalars()) {
+        PH_TRY(set_aside_until(rest_.find('\n')));
+      } else if (const auto [size, failed] = values_.check(rest_); !failed) {
+        take(size, rest_.starts_with('['));
+      } else {
+        PH_TRY(rest_.starts_with('[') ? read_elements() : skip_bad_record());
+      }
     }
-    at += size;
+    return {};
   }
-  return {};
-}
 
-Result<Slice> json_events(ByteView body, BadRecords* bad) {
+ private:
+  /// Each cut record can cost a search of the whole body. Beyond this sum, the rest of the body is one bad record.
+  static constexpr size_t kSearchedMax = 256UL << 20;
+
+  static bool opens(ByteView text) { return text.starts_with('{') || text.starts_with('['); }
+
+  /// Returns the brace and the first name of an object; empty for other text.
+  static ByteView opening_of(ByteView text) {
+    constexpr size_t kOpeningMax = 128;
+    text = text.substr(0, kOpeningMax);
+    const size_t name = text.starts_with('{') ? text.find_first_not_of(kJsonSpace, 1) : ByteView::npos;
+    const auto size = name == ByteView::npos ? std::nullopt : json_string_size(text.substr(name));
+    return size ? text.substr(0, name + *size) : ByteView();
+  }
+
+  /// Returns false at the end of the body.
+  bool skip(ByteView characters) {
+    rest_.remove_prefix(std::min(rest_.find_first_not_of(characters), rest_.size()));
+    return !rest_.empty();
+  }
+
+  void take(size_t size, bool array) {
+    last_valid_ = rest_.substr(0, size);
+    take_(last_valid_, array);
+    rest_.remove_prefix(size);
+  }
+
+  void set_aside(size_t size) {
+    const ByteView record = rest_.substr(0, size);
+    bad_.add(record.substr(0, record.find_last_not_of(" \t\r\n,") + 1), [&] { return values_.fault_of(record); });
+    rest_.remove_prefix(record.size());
+  }
+
+  /// Returns true if the scalars at the front are valid up to the end of their line, or up to a bracket. Otherwise
+  /// `"password": "x"` would become a value and a bad record, and no mask would find the secret in either.
+  bool check_scalars() {
+    ByteView text = rest_;
+    for (bool same_line = true; same_line && !text.empty() && !opens(text);) {
+      const auto [size, failed] = values_.check(text);
+      if (failed) return false;
+      const size_t next = std::min(text.find_first_not_of(kJsonSpace, size), text.size());
+      same_line = !text.substr(0, next).contains('\n');
+      text.remove_prefix(next);
+    }
+    scalars_end_ = text.size();
+    return true;
+  }
+
+  /// Reads an invalid array, which may lack its closing bracket.
+  Result<> read_elements() {
+    rest_.remove_prefix(1);
+    while (skip(" \t\r\n,") && !rest_.starts_with(']')) {
+      const auto [size, failed] = values_.check(rest_);
+      const size_t next = rest_.find_first_not_of(kJsonSpace, size);
+      const bool ends = opens(rest_) || (next != ByteView::npos && (rest_[next] == ',' || rest_[next] == ']'));
+      if (!failed && ends) {
+        take(size, false);
+      } else if (opens(rest_)) {
+        PH_TRY(skip_bad_record());
+      } else {
+        PH_TRY(set_aside_until(scalar_size()));
+      }
+    }
+    if (!rest_.empty()) rest_.remove_prefix(1);
+    return {};
+  }
+
+  /// Returns the size of an invalid element without brackets of its own.
+  size_t scalar_size() const {
+    size_t at = 0;
+    while ((at = rest_.find_first_of("\",]\n", at)) != ByteView::npos && rest_[at] == '"') {
+      const auto size = json_string_size(rest_.substr(at));
+      if (!size) return rest_.find('\n', at);
+      at += *size;
+    }
+    return at;
+  }
+
+  /// Sets aside a record whose end is a guess. It may contain good ones, so it must not be acknowledged and then lost.
+  Result<> set_aside_until(size_t size) {
+    if (std::min(size, rest_.size()) > BadRecords::kRecordBytesMax) return values_.fault_of(rest_);
+    set_aside(size);
+    return {};
+  }
+
+  /// Sets aside the invalid object or array at the front.
+  Result<> skip_bad_record() {
+    if (searched_ >= kSearchedMax) return set_aside_until(rest_.size());
+    const ByteView most = has_lines_ ? rest_.substr(0, rest_.find("\n{")) : rest_;
+    const auto whole = for_each_json_part(most, [](ByteView) { return true; });
+    searched_ += whole && !has_lines_ ? *whole : most.size();
+    has_lines_ = most.size() < rest_.size();
+    if (whole) {
+      set_aside(*whole);
+      return {};
+    }
+    size_t size = most.size();
+    for (const ByteView opening : {opening_of(rest_), opening_of(last_valid_)})
+      if (!has_lines_ && !opening.empty()) size = std::min(size, rest_.find(opening, 1));
+    return set_aside_until(size);
+  }
+
+  const JsonBody values_;
+  ByteView rest_;
+  BadRecords& bad_;
+  const TakeJson& take_;
+  ByteView last_valid_;
+  size_t scalars_end_ = SIZE_MAX;  // the size of `rest_` behind the scalars that are checked
+  size_t searched_ = 0;
+  bool has_lines_ = true;  // a further line may begin with a brace
+};
+
+Result<Slice> json_events(ByteView body, BadRecords& bad) {
   std::string out;
   out.reserve(body.size() + 1);
-  PH_TRY(for_each_json_value(body, bad, [&out](ByteView value, bool array) { append_json_events(value, array, out); }));
+  const TakeJson take = [&out](ByteView value, bool array) { append_json_events(value, array, out); };
+  PH_TRY(JsonRecords(body, bad, take).read());
   return Slice(std::move(out));
 }
 
-Result<Slice> rewritten_lines(ByteView body, bool ndjson, BadRecords* bad) {
+Slice rewritten_lines(ByteView body, bool ndjson, BadRecords& bad) {
   const JsonBody values(ndjson ? body : ByteView());
   std::string out;
   out.reserve(body.size() + 1);
@@ -156,7 +259,7 @@ Result<Slice> rewritten_lines(ByteView body, bool ndjson, BadRecords* bad) {
     if (line.ends_with('\r')) line.remove_suffix(1);
     if (ndjson && line.find_first_not_of(kJsonSpace) == ByteView::npos) continue;
     if (ndjson && !values.is_value(line)) {
-      PH_TRY(set_aside(line, bad, [&] { return values.fault_of(line); }));
+      bad.add(line, [&] { return values.fault_of(line); });
       continue;
     }
     out.append(line).push_back('\n');
@@ -164,7 +267,7 @@ Result<Slice> rewritten_lines(ByteView body, bool ndjson, BadRecords* bad) {
   return Slice(std::move(out));
 }
 
-Result<Slice> without_long_lines(Slice all, size_t line_max, BadRecords* bad) {
+Slice without_long_lines(Slice all, size_t line_max, BadRecords& bad) {
   const ByteView lines = all.view();
   std::string out;
   size_t copied = 0;
@@ -173,7 +276,7 @@ Result<Slice> without_long_lines(Slice all, size_t line_max, BadRecords* bad) {
     if (size == ByteView::npos) {
       size = lines.find('\n', at) - at;
       const auto fault = [&] { return long_event(count_newlines(lines.substr(0, at)) + 1, line_max); };
-      PH_TRY(set_aside(lines.substr(at, size), bad, fault));
+      bad.add(lines.substr(at, size), fault);
       out.append(lines.substr(copied, at - copied));
       copied = at + size + 1;
     }
@@ -215,18 +318,16 @@ bool is_wide_without_mark(ByteView body) {
   return wide > 1 && 3 * wide >= body.size() / 2;
 }
 
-Result<Lines> filtered_json_lines(Slice body, size_t line_max, const filter::Filter& filter, BadRecords* bad) {
+Result<Lines> filtered_json_lines(Slice body, size_t line_max, const filter::Filter& filter, BadRecords& bad) {
   PH_ASSIGN(body, without_byte_order_mark(std::move(body)));
   LinesBuilder lines;
   filter::LineForm form;
   uint64_t events = 0;
-  Result<> fits;
   const auto take_event = [&](ByteView record) {
-    if (!fits) return false;
     ++events;
     describe_json_record(form, record);
     if (form.line.size() > line_max) {
-      fits = set_aside(record, bad, [&] { return long_event(events, line_max); });
+      bad.add(record, [&] { return long_event(events, line_max); });
       return true;
     }
     filter::Filter::Outcome outcome = filter_json_record(filter, form);
@@ -234,12 +335,12 @@ Result<Lines> filtered_json_lines(Slice body, size_t line_max, const filter::Fil
     if (!outcome.dropped_by) lines.add((outcome.masked ? *outcome.masked : form.line).append("\n"), {});
     return true;
   };
-  PH_TRY(for_each_json_value(body.view(), bad, [&](ByteView value, bool array) {
+  const TakeJson take = [&](ByteView value, bool array) {
     const bool whole =
         array ? for_each_json_part(value, take_event).has_value() : take_event(without_json_space(value));
-    PH_ASSERT(whole || !fits, "a valid array has an end");
-  }));
-  PH_TRY(fits);
+    PH_ASSERT(whole, "a valid array has an end");
+  };
+  PH_TRY(JsonRecords(body.view(), bad, take).read());
   return lines.take({});
 }
 
@@ -255,13 +356,13 @@ BodyFormat body_format(ByteView content_type) {
                                                                                              : BodyFormat::lines;
 }
 
-Result<Slice> body_lines(Slice body, BodyFormat format, size_t line_max, BadRecords* bad) {
+Result<Slice> body_lines(Slice body, BodyFormat format, size_t line_max, BadRecords& bad) {
   PH_ASSIGN(body, without_byte_order_mark(std::move(body)));
   const ByteView text = body.view();
   if (format == BodyFormat::json) {
     PH_ASSIGN(body, json_events(text, bad));
   } else if (format == BodyFormat::ndjson || !text.ends_with('\n') || text.contains('\r')) {
-    PH_ASSIGN(body, rewritten_lines(text, format == BodyFormat::ndjson, bad));
+    body = rewritten_lines(text, format == BodyFormat::ndjson, bad);
   }
   return without_long_lines(std::move(body), line_max, bad);
 }

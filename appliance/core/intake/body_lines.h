@@ -24,13 +24,13 @@ bool is_wide_without_mark(ByteView body);
 
 /// Returns the events, each with a newline. Removes a byte order mark and the carriage returns of line ends, and
 /// converts UTF-16 with such a mark. JSON keeps its numbers and escapes. The result shares a body that needs no change.
-/// Its strings may have half of a surrogate pair, and bytes that are no UTF-8. With `bad`, a record that is no JSON or
-/// too long goes there, if its end is certain. Errors: intake.malformed, intake.too_large.
-Result<Slice> body_lines(Slice body, BodyFormat format, size_t line_max, BadRecords* bad = nullptr);
+/// Its strings may have half of a surrogate pair, and bytes that are no UTF-8. A record that is no JSON or
+/// too long goes to `bad`. Errors: intake.malformed.
+Result<Slice> body_lines(Slice body, BodyFormat format, size_t line_max, BadRecords& bad);
 
 /// As body_lines() for BodyFormat::json, but filters the events: patterns search each one as it was received, and
 /// without its white space. The records in `bad` keep that space, and are not filtered.
-Result<Lines> filtered_json_lines(Slice body, size_t line_max, const filter::Filter& filter, BadRecords* bad);
+Result<Lines> filtered_json_lines(Slice body, size_t line_max, const filter::Filter& filter, BadRecords& bad);
 
 /// Returns the error for an event beyond input.line_max. Events count from 1.
 std::unexpected<Error> long_event(uint64_t number, size_t line_max);

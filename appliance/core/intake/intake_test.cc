@@ -15,7 +15,9 @@ using ::testing::StartsWith;
 using namespace std::string_literals;
 
 std::string lines_of(std::string body, BodyFormat format = BodyFormat::lines, size_t line_max = 100) {
-  const auto lines = body_lines(Slice(std::move(body)), format, line_max);
+  BadRecords bad;
+  const auto lines = body_lines(Slice(std::move(body)), format, line_max, bad);
+  if (bad.first_fault) return bad.first_fault->to_string();
   return lines ? std::string(lines->view()) : lines.error().to_string();
 }
 
@@ -47,7 +49,7 @@ TEST(body_lines, each_element_of_a_json_array_is_an_event) {
       lines_of("[\n {\"a\": [1, 2], \"s\": \"x, \\\" ]\\\\\"},\n 12345678901234567890123.0, []\n]\n{\"b\":\n2} [] 3",
                BodyFormat::json),
       "{\"a\":[1,2],\"s\":\"x, \\\" ]\\\\\"}\n12345678901234567890123.0\n[]\n{\"b\":2}\n3\n");
-  EXPECT_THAT(lines_of("[1,\n2,", BodyFormat::json), HasSubstr("line 2, column 3 is no JSON"));
+  EXPECT_THAT(lines_of("[1,\n2,x]", BodyFormat::json), HasSubstr("line 2, column 3 is no JSON"));
 }
 
 TEST(body_lines, a_filter_without_a_match_changes_no_event_and_no_fault) {
@@ -55,8 +57,9 @@ TEST(body_lines, a_filter_without_a_match_changes_no_event_and_no_fault) {
   for (const std::string body :
        {"[\n {\"a\": [1, 2], \"s\": \"x, \\\" ]\\\\\"},\r\n 1.0, [ ]\n]\n{\"b\":\n2} [] 3 true ", "\xEF\xBB\xBF[ ]",
         "[1,\n2,", "[1, \"more than the thirty bytes of a line\"]"}) {
-    const auto lines = filtered_json_lines(Slice(std::string(body)), 30, *filter, nullptr);
-    EXPECT_EQ(lines ? std::string(lines->text.view()) : lines.error().to_string(),
+    BadRecords bad;
+    const Lines lines = filtered_json_lines(Slice(std::string(body)), 30, *filter, bad).value();
+    EXPECT_EQ(bad.first_fault ? bad.first_fault->to_string() : std::string(lines.text.view()),
               lines_of(body, BodyFormat::json, 30));
   }
 }
@@ -65,8 +68,9 @@ TEST(body_lines, patterns_search_json_with_and_without_its_white_space) {
   const auto filter = filter::Filter::make({{.drop = R"("level": "debug")", .mask = R"("a": "(?P<secret>[^"]+))"},
                                             {.mask = R"("b":"(?P<secret>[^"]+))"}})
                           .value();
+  BadRecords bad;
   const Lines lines =
-      filtered_json_lines(Slice("[{\"a\": \"1 2\",\n \"b\" : \"3\"}, {\"level\": \"debug\"}]"s), 99, *filter, nullptr)
+      filtered_json_lines(Slice("[{\"a\": \"1 2\",\n \"b\" : \"3\"}, {\"level\": \"debug\"}]"s), 99, *filter, bad)
           .value();
   EXPECT_EQ(lines.text.view(), "{\"a\":\"***\",\"b\":\"***\"}\n");
   EXPECT_EQ(lines.received(), 2U);
@@ -75,7 +79,8 @@ TEST(body_lines, patterns_search_json_with_and_without_its_white_space) {
 TEST(body_lines, the_arrays_of_a_journal_entry_with_spaces_are_searched) {
   const auto filter = filter::Filter::make({{.mask = "pw=(?P<secret>[0-9])"}}).value();
   const Slice body(R"({"__CURSOR": "c", "MESSAGE": [112, 119, 61, 49, 13]})"s);
-  EXPECT_EQ(filtered_json_lines(body, 99, *filter, nullptr).value().text.view(),
+  BadRecords bad;
+  EXPECT_EQ(filtered_json_lines(body, 99, *filter, bad).value().text.view(),
             R"({"__CURSOR":"c","MESSAGE":[112,119,61,42,42,42,13]})"
             "\n");
 }

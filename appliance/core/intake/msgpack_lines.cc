@@ -80,16 +80,32 @@ bool append_msgpack_scalar(std::string& out, const MsgpackToken& token) {
   }
 }
 
-/// Removes a whole map from the front of `from`, and returns false if there is none.
-bool skip_msgpack_map(ByteView& from) {
-  const MsgpackToken head = take_msgpack_token(from);
-  if (head.kind != Kind::map) return false;
-  for (uint64_t left = 2 * head.number; left > 0; --left) {
+/// Removes a whole value from the front of `from`, and returns false if there is none.
+bool skip_msgpack_value(ByteView& from) {
+  for (uint64_t left = 1; left > 0; --left) {
     const MsgpackToken token = take_msgpack_token(from);
     if (token.kind == Kind::invalid) return false;
     left += token.kind == Kind::map ? 2 * token.number : token.kind == Kind::array ? token.number : 0;
   }
   return true;
+}
+
+bool skip_msgpack_map(ByteView& from) {
+  ByteView head = from;
+  return take_msgpack_token(head).kind == Kind::map && skip_msgpack_value(from);
+}
+
+constexpr ByteView kPairAndTime("\x92\xD7\0", 3);
+
+/// Returns true for the beginning of [[time, metadata], map], even if the rest is invalid.
+bool begins_entry(ByteView text) {
+  return text.starts_with('\x92') && text.substr(1).starts_with(kPairAndTime);
+}
+
+/// Returns the offset of the next entry of Fluent Bit behind the first byte, or the size of the text.
+size_t next_entry(ByteView text) {
+  const size_t at = text.find(kPairAndTime, 2);
+  return at == ByteView::npos ? text.size() : at - (text[at - 1] == '\x92' ? 1 : 0);
 }
 
 /// The part of an entry of Fluent Bit before its maps.
@@ -112,7 +128,7 @@ std::optional<EntryHead> entry_head(ByteView from) {
 
 class MsgpackReader {
  public:
-  MsgpackReader(ByteView body, const MsgpackOptions& options, BadRecords* bad)
+  MsgpackReader(ByteView body, const MsgpackOptions& options, BadRecords& bad)
       : size_(body.size()),
         rest_(body),
         line_max_(options.line_max),
@@ -125,30 +141,69 @@ class MsgpackReader {
       ByteView behind = rest_;
       const MsgpackToken head = take_msgpack_token(behind);
       // Each byte of ASCII is a valid number, so text would pass as one event for each character.
-      if (head.kind != Kind::array && head.kind != Kind::map) return malformed("a map or an array must begin here");
-      const bool is_batch = head.kind == Kind::array && !entry_head(rest_);
+      if (head.kind != Kind::array && head.kind != Kind::map) {
+        line_.clear();
+        PH_TRY(skip_cut_record(rest_, malformed("a map or an array must begin here").error()));
+        continue;
+      }
+      const bool is_batch = head.kind == Kind::array && !entry_head(rest_) && !begins_entry(rest_);
       if (is_batch) rest_ = behind;
-      for (uint64_t left = is_batch ? head.number : 1; left > 0; --left) PH_TRY(read_record());
+      const unsigned cuts = cuts_;
+      for (uint64_t left = is_batch ? head.number : 1; left > 0 && cuts == cuts_; --left) PH_TRY(read_record());
     }
     return lines_.take({});
   }
 
  private:
+  static constexpr unsigned kCutsMax = 32;  // each can cost a search of the whole body; then the rest is one record
+
   std::unexpected<Error> malformed(std::string_view reason) const {
     return fail(errors::malformed, fmt::format("MessagePack, byte {}: {}", size_ - rest_.size() + 1, reason));
   }
 
   Result<> read_record() {
     line_.clear();
+    const ByteView record = rest_;
     const auto entry = entry_head(rest_);
-    PH_TRY(entry ? read_entry(*entry) : append_value(line_, 0));
-    if (line_.empty()) return {};
+    const Result<> converted = entry                 ? read_entry(*entry)
+                               : begins_entry(rest_) ? Result<>(malformed("the entry is incomplete"))
+                                                     : append_value(line_, 0);
+    if (converted && line_.empty()) return {};
     ++records_;
-    if (lines_.memory() + (bad_ ? bad_->lines.size() : 0) + line_.size() > memory_max_)
+    if (lines_.memory() + bad_.lines.size() + line_.size() > memory_max_)
       return fail(errors::too_large, fmt::format("the lines of the records exceed {} bytes", memory_max_));
-    if (line_.size() > line_max_) return set_aside(line_, bad_, [this] { return long_event(records_, line_max_); });
-    lines_.add(line_.append("\n"), {.time_ns = entry ? std::optional(entry->time.total_ns()) : std::nullopt});
+    if (!converted) return skip_bad_record(record, converted.error());
+    if (line_.size() > line_max_)
+      bad_.add(line_, [this] { return long_event(records_, line_max_); });
+    else
+      lines_.add(line_.append("\n"), {.time_ns = entry ? std::optional(entry->time.total_ns()) : std::nullopt});
     return {};
+  }
+
+  /// Continues behind the record at the front of `from`, which cannot be converted.
+  Result<> skip_bad_record(ByteView from, const Error& fault) {
+    ByteView behind = from;
+    if (!skip_msgpack_value(behind)) return skip_cut_record(from, fault);
+    const ByteView record = from.substr(0, from.size() - behind.size());
+    if (next_entry(record) < record.size()) return skip_cut_record(from, fault);
+    set_aside(from, record.size(), fault);
+    return {};
+  }
+
+  /// The same for a record without an end. Only the entries of Fluent Bit have a beginning that a search can find.
+  Result<> skip_cut_record(ByteView from, const Error& fault) {
+    const size_t size = ++cuts_ > kCutsMax ? from.size() : next_entry(from);
+    // It may contain good records, so its sender must not get an acknowledgement if it is lost.
+    if (size > BadRecords::kRecordBytesMax / 2) return std::unexpected(fault);
+    set_aside(from, size, fault);
+    return {};
+  }
+
+  /// Masks cannot find a member in MessagePack, so a route with filters keeps only the part that has become JSON.
+  void set_aside(ByteView from, size_t size, const Error& fault) {
+    if (!filter_) line_ = R"({"base64":")" + security::base64_encode(from.substr(0, size)) + "\"}";
+    bad_.add(line_, [&] { return std::unexpected(fault); });
+    rest_ = from.substr(size);
   }
 
   /// Leaves no line for the markers of a group.
@@ -226,16 +281,17 @@ class MsgpackReader {
   const size_t line_max_;
   const size_t memory_max_;
   const filter::Filter* const filter_;
-  BadRecords* const bad_;
+  BadRecords& bad_;
   LinesBuilder lines_;
   uint64_t records_ = 0;
+  unsigned cuts_ = 0;  // bad records without an end
   std::string line_;
   std::string group_;  // the attributes of the open group, as JSON
 };
 
 }  // namespace
 
-Result<Lines> msgpack_lines(ByteView body, const MsgpackOptions& options, BadRecords* bad) {
+Result<Lines> msgpack_lines(ByteView body, const MsgpackOptions& options, BadRecords& bad) {
   return MsgpackReader(body, options, bad).read();
 }
 

@@ -16,7 +16,8 @@ struct MsgpackOptions {
   const filter::Filter* filter = nullptr;  // masks the strings that are no UTF-8, whose bytes a line cannot keep
 };
 
-/// Returns lines without a category. `bad` may be null. Errors: intake.malformed, intake.too_large.
-Result<Lines> msgpack_lines(ByteView body, const MsgpackOptions& options, BadRecords* bad);
+/// Returns lines without a category. An invalid or long record goes to `bad`. Errors: intake.too_large, and
+/// intake.malformed if a long rest of the body cannot be read.
+Result<Lines> msgpack_lines(ByteView body, const MsgpackOptions& options, BadRecords& bad);
 
 }  // namespace ph::intake

@@ -10,6 +10,7 @@
 #include <protozero/pbf_writer.hpp>
 
 #include "base/base64.h"
+#include "base/coding.h"
 #include "base/hex.h"
 #include "base/saved_text.h"
 #include "core/intake/json_parts.h"
@@ -230,6 +231,7 @@ class RequestTranslator {
   static constexpr size_t kMemoryLeast = 1UL << 20, kMemoryPerByte = 12, kMemoryMost = 64UL << 20;
   static constexpr size_t kDepthMax = 272;     // a level of AnyValue has up to four
   static constexpr size_t kFaultsMax = 65536;  // the reason of a fault can be 40 times as long as its record
+  static constexpr size_t kMembersMax = 32;    // of an invalid record, which are parsed one by one
 
   template <class Value>
   static Result<Value> at_path(Result<Value> result, const std::string& path) {
@@ -289,11 +291,25 @@ class RequestTranslator {
     return proto_message(value, type);
   }
 
+  std::string valid_members(ByteView record) {
+    std::string out;
+    size_t members = 0;
+    for_each_json_part(record, [&](ByteView member) {
+      out += inner_message(fmt::format("{{{}}}", member), Proto::record).value_or("");
+      return ++members < kMembersMax;
+    });
+    return out;
+  }
+
   Result<> add_message(ByteView text, const ProtoField& field, const std::string& path, protozero::pbf_writer& to) {
     const bool outer = field.inner == Proto::resource_logs || field.inner == Proto::scope_logs;
     auto message = outer ? outer_message(text, field.inner, path) : at_path(inner_message(text, field.inner), path);
     if (!message && (outer || ++faults_ > kFaultsMax)) return std::unexpected(message.error());
-    if (!message) message = "\x07" + message.error().detail;
+    if (!message) {
+      std::string marked = "\x07";
+      put_sized(marked, message.error().detail);
+      message = field.inner == Proto::record ? marked + valid_members(text) : marked;
+    }
     to.add_message(field.number, *message);
     return {};
   }

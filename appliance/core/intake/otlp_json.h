@@ -15,7 +15,8 @@ enum class Doubles : uint8_t {
 };
 
 /// Members with unknown names are skipped, as the protocol requires. Half of a surrogate pair becomes U+FFFD. An
-/// invalid record, resource or scope becomes a message that is invalid, too: the byte 7, followed by the reason.
+/// invalid record, resource or scope becomes a message that is invalid, too: the byte 7, the sized reason, and
+/// for a record that is JSON, the message with its valid members.
 /// Errors: intake.malformed, with the path of the member; intake.too_large.
 Result<std::string> otlp_json_to_protobuf(ByteView text, Doubles doubles = Doubles::exact);
 

@@ -12,6 +12,7 @@
 #include "base/utf8.h"
 #include "codec/event/event_time.h"
 #include "codec/event/otlp_hints.h"
+#include "core/intake/bad_records.h"
 #include "core/intake/otlp_json.h"
 
 namespace ph::intake {
@@ -281,11 +282,18 @@ class LogsReader {
   }
 
  private:
+  /// The translation from JSON leaves its reason in front of an invalid message.
+  std::string take_json_fault(ByteView& message) const {
+    if (encoding_ != OtlpEncoding::json || !message.starts_with('\x07')) return {};
+    Reader in(message.substr(1));
+    const ByteView reason = in.sized();
+    message = in.rest();
+    return std::string(reason);
+  }
+
   /// Runs `convert`, which reads `message`. Returns the reason if that is malformed.
   std::string fault_of(ByteView message, ByteView kind, const auto& convert) {
-    // The translation from JSON leaves its reason in the place of the message.
-    if (encoding_ == OtlpEncoding::json && message.size() > 1 && message[0] == '\x07')
-      return std::string(message.substr(1));
+    if (std::string fault = take_json_fault(message); !fault.empty()) return fault;
     if (bytes_ > limits_.bytes_max) return {};
     values_.types.clear();
     try {
@@ -307,7 +315,7 @@ class LogsReader {
       resource_.hints = hints_of(message, 2, values_);
     });
     for_each_field(resource_logs, 2, [this](ByteView scope_logs) { read_scope(scope_logs); });
-    if (current_.lines.empty()) return;
+    if (current_.lines.empty() && current_.bad_lines.empty()) return;
     logs_.resources.push_back(std::move(current_));
     bytes_ += sizeof(OtlpLogs::Resource);
   }
@@ -318,31 +326,40 @@ class LogsReader {
       scope_.text = scope_text(scope_logs, values_);
       scope_.hints = hints_of(message, 4, values_);
     });
+    if (!scope_.fault.empty()) scope_ = {"", hints_of({}, 4, {values_.mask, current_}), std::move(scope_.fault)};
     for_each_field(scope_logs, 2, [this](ByteView record) { read_record(record); });
   }
 
+  /// The resource selects the filters, so a record of a malformed one is not even kept as a bad line.
   void read_record(ByteView record) {
     if (bytes_ > limits_.bytes_max) return;
-    std::string& lines = current_.lines;
-    const size_t begin = lines.size();
+    const std::string invalid = take_json_fault(record);
     uint64_t time = 0;
-    std::string fault = resource_.fault.empty() ? scope_.fault : resource_.fault;
-    if (fault.empty()) fault = fault_of(record, "record", [&] { time = append_record(lines, record, values_); });
+    line_.clear();
+    std::string fault = resource_.fault;
+    if (fault.empty()) fault = fault_of(record, "record", [&] { time = append_record(line_, record, values_); });
+    const bool readable = fault.empty() && (invalid.empty() || !record.empty());
+    if (fault.empty()) fault = scope_.fault.empty() ? invalid : scope_.fault;
     ++records_;
-    if (!fault.empty() || lines.size() - begin + scope_.text.size() + resource_.text.size() + 1 > limits_.line_max) {
-      lines.resize(begin);
-      ++(fault.empty() ? logs_.too_long : logs_.malformed);
-      if (logs_.fault.empty()) logs_.fault = std::move(fault);
-      return;
-    }
-    const size_t size = lines.append(scope_.text).append(resource_.text).append("}\n").size() - begin;
+    if (readable) line_.append(scope_.text).append(resource_.text).push_back('}');
+    if (fault.empty() && line_.size() <= limits_.line_max) return add_line(current_.lines, current_.table, time);
+    ++(fault.empty() ? logs_.too_long : logs_.malformed);
+    if (logs_.fault.empty()) logs_.fault = std::move(fault);
+    if (readable && line_.size() <= BadRecords::kRecordBytesMax)
+      add_line(current_.bad_lines, current_.bad_table, time);
+    else if (readable)
+      bytes_ += scope_.text.size() + resource_.text.size();  // limits the work for many records of a large resource
+  }
+
+  void add_line(std::string& lines, event::LineTable& table, uint64_t time) {
+    const size_t size = line_.size() + 1, table_before = table.memory();
+    lines.append(line_).push_back('\n');
     hints_.clear();
     fields_.clear();
     event::put_otlp_hints(hints_, {.types = values_.types});
     event::put_field(fields_, event::kOtlpField, hints_.append(scope_.hints).append(resource_.hints));
-    const size_t table_before = current_.table.memory();
-    current_.table.add(size, size, {time <= INT64_MAX ? static_cast<int64_t>(time) : 0, fields_});
-    bytes_ += size + current_.table.memory() - table_before;
+    table.add(size, size, {time <= INT64_MAX ? static_cast<int64_t>(time) : 0, fields_});
+    bytes_ += size + table.memory() - table_before;
   }
 
   const OtlpEncoding encoding_;
@@ -350,7 +367,7 @@ class LogsReader {
   OtlpLogs::Resource current_;
   ValueContext values_;
   SharedPart resource_, scope_;
-  std::string hints_, fields_;  // keep their memory for the next record
+  std::string line_, hints_, fields_;  // keep their memory for the next record
   OtlpLogs logs_;
   size_t records_ = 0;
   size_t bytes_ = 0;

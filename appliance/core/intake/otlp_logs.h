@@ -22,9 +22,11 @@ struct OtlpLogs {
     std::string host;
     std::string lines;
     event::LineTable table;  // the time of each record, and the field of codec/event/otlp_hints.h
+    std::string bad_lines;   // of records that are too long, and the readable members of malformed ones
+    event::LineTable bad_table;
   };
-  std::vector<Resource> resources;  // those with lines
-  uint64_t too_long = 0;            // records without a line
+  std::vector<Resource> resources;  // those with lines of either kind
+  uint64_t too_long = 0;            // records that are not in `lines`
   uint64_t malformed = 0;           // likewise; also those of a malformed resource or scope
   std::string fault;                // of the first malformed record
 };

@@ -62,6 +62,15 @@ void describe_otlp_record(filter::LineForm& form, ByteView fields) {
   });
 }
 
+bool ends_within_string(ByteView line) {
+  for (size_t at = line.find('"'); at != ByteView::npos;) {
+    const auto size = json_string_size(line.substr(at));
+    if (!size) return true;
+    at = line.find('"', at + *size);
+  }
+  return false;
+}
+
 }  // namespace
 
 /// Space between two bare words stays, because it is text.
@@ -111,6 +120,19 @@ filter::Filter::Outcome filter_otlp_record(const filter::Filter& filter, ByteVie
 
 void filter_bad_json(const filter::Filter& filter, Lines& lines) {
   filter_forms(filter, lines, [](filter::LineForm& form, ByteView) { describe_json_record(form, form.original); });
+}
+
+void mask_cut_strings(const filter::Filter& filter, Lines& lines) {
+  if (lines.table) return;  // records of OTLP, which are whole
+  std::string out;
+  for (ByteView rest = lines.text.view(); !rest.empty();) {
+    const ByteView line = rest.substr(0, rest.find('\n'));
+    rest.remove_prefix(line.size() + 1);
+    auto masked = ends_within_string(line) ? filter.mask(std::string(line) + '"').masked : std::nullopt;
+    if (masked && masked->ends_with('"')) masked->pop_back();
+    out.append(masked ? *masked : line).push_back('\n');
+  }
+  lines.text = Slice(std::move(out));
 }
 
 }  // namespace ph::intake

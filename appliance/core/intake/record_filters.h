@@ -24,4 +24,8 @@ std::string masked_member(const filter::Filter& filter, ByteView opening, ByteVi
 /// and a record with a secret gets the compact one.
 void filter_bad_json(const filter::Filter& filter, Lines& lines);
 
+/// Masks the filtered records that were cut within a string again, as if the string had an end. A pattern such as
+/// "password":"(?P<secret>[^"]*)" would otherwise miss the beginning of its secret.
+void mask_cut_strings(const filter::Filter& filter, Lines& lines);
+
 }  // namespace ph::intake

@@ -1,7 +1,9 @@
 // Single records: their details, their faults, and their form in MessagePack.
+#include <fmt/format.h>
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include "base/base64.h"
 #include "core/intake/body_lines.h"
 #include "core/intake/json_parts.h"
 #include "core/intake/msgpack_lines.h"
@@ -52,18 +54,30 @@ TEST(json_parts, only_halves_of_pairs_are_replaced) {
 
 std::string good_and_bad(std::string body, BodyFormat format) {
   BadRecords bad;
-  const auto lines = body_lines(Slice(std::move(body)), format, 10, &bad);
+  const auto lines = body_lines(Slice(std::move(body)), format, 20, bad);
   return lines ? std::string(lines->view()) + "|" + bad.lines : lines.error().detail;
 }
 
-TEST(bad_records, are_set_aside_if_their_end_is_certain) {
-  EXPECT_EQ(good_and_bad("12345678901\n1234567890\n12345678902", BodyFormat::lines),
-            "1234567890\n|12345678901\n12345678902\n");
+TEST(bad_records, cost_only_themselves) {
+  EXPECT_EQ(good_and_bad("123456789012345678901\n12345678901234567890\n123456789012345678902", BodyFormat::lines),
+            "12345678901234567890\n|123456789012345678901\n123456789012345678902\n");
   EXPECT_EQ(good_and_bad("1\n{\"a\n2", BodyFormat::ndjson), "1\n2\n|{\"a\n");
   EXPECT_EQ(good_and_bad("[[1, 2], {\"],\":\nNaN}, 3] {\"a\":1,} {}", BodyFormat::json),
             "[1,2]\n3\n{}\n|{\"],\": NaN}\n{\"a\":1,}\n");
-  for (const char* body : {"[1, {", "[1,,2]", R"("key": "value")"})
-    EXPECT_THAT(good_and_bad(body, BodyFormat::json), HasSubstr("is no JSON"));
+  EXPECT_EQ(good_and_bad("[1, {", BodyFormat::json), "1\n|{\n");
+  EXPECT_EQ(good_and_bad(R"([1, "a": "x,y", NaN, 2, 3)", BodyFormat::json), "1\n2\n|\"a\": \"x,y\"\nNaN\n3\n");
+  EXPECT_EQ(good_and_bad("1 2\n\"key\": \"value\"\n3", BodyFormat::json), "1\n2\n3\n|\"key\": \"value\"\n");
+}
+
+TEST(bad_records, a_record_of_json_may_be_cut_anywhere) {
+  const std::string good = R"({"n":1})", whole = R"({"n":{"a":["x"]},"b":"y"})";
+  for (size_t size = 1; size < whole.size(); ++size) {
+    const std::string cut = whole.substr(0, size);
+    const std::string expected =
+        fmt::format("{0}\n{0}\n{0}\n|{1}\n", good, cut.substr(0, cut.find_last_not_of(',') + 1));
+    for (const char* form : {"{0}\n{1}\n{0}\n{0}", "{0}{1}{0}{0}", "[{0},{1},{0},{0}]", "[{0},{0},{0},{1}"})
+      EXPECT_EQ(good_and_bad(fmt::format(fmt::runtime(form), good, cut), BodyFormat::json), expected) << form;
+  }
 }
 
 std::string packed(std::string hex) {
@@ -75,7 +89,9 @@ std::string packed(std::string hex) {
 }
 
 std::string unpacked(const std::string& body, const MsgpackOptions& options = {1000, 10'000}) {
-  const auto lines = msgpack_lines(body, options, nullptr);
+  BadRecords bad;
+  const auto lines = msgpack_lines(body, options, bad);
+  if (bad.first_fault) return bad.first_fault->to_string();
   return lines ? std::string(lines->text.view()) : lines.error().to_string();
 }
 
@@ -96,7 +112,18 @@ TEST(msgpack_lines, entries_of_fluent_bit_keep_their_time_and_their_group) {
       "9292 d700fffffffe00000000 80 80  92 06 80  92 07 81a464617465c0  92 80 80");
   EXPECT_EQ(unpacked(body), R"({"date":5.000000007,"__group":{"g":1},"__metadata":{"m":2},"k":3})"
                             "\n{\"date\":6.000000000}\n{\"date\":null}\n{}\n{}\n");
-  EXPECT_EQ(msgpack_lines(body, {1000, 10'000}, nullptr)->table->details(0).time_ns, 5'000'000'007);
+  BadRecords bad;
+  EXPECT_EQ(msgpack_lines(body, {1000, 10'000}, bad)->table->details(0).time_ns, 5'000'000'007);
+}
+
+TEST(msgpack_lines, a_bad_entry_costs_only_itself) {
+  const std::string good = packed("9292 d7000000000500000007 80 81a16b03");
+  for (const char* hex : {"9292 d7000000000500000007 80 819003", "9292 d7000000000500000007 80 81a16bc1",
+                          "9292 d7000000000500000007 80 81a16bd9ff", "9292 d7000000000500000007 c1", "07"}) {
+    BadRecords bad;
+    EXPECT_EQ(msgpack_lines(good + packed(hex) + good + good, {1000, 10'000}, bad).value().count, 3U) << hex;
+    EXPECT_EQ(bad.lines, R"({"base64":")" + security::base64_encode(packed(hex)) + "\"}\n");
+  }
 }
 
 TEST(msgpack_lines, masks_see_the_bytes_of_latin_1) {

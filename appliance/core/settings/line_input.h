@@ -17,7 +17,6 @@ namespace ph::settings {
 
 enum class InputProtocol : uint8_t { http, syslog, otlp };
 enum class Transport : uint8_t { both, tcp, udp };
-enum class OnBadRecord : uint8_t { refuse, dead_letter };
 
 struct InputToken {
   std::string name;
@@ -42,7 +41,6 @@ struct LineInput {
   uint32_t categories_max = 1000;
   MessageFormat format = MessageFormat::raw;
   std::optional<Bytes> line_max;  // always set after parse()
-  OnBadRecord on_bad_record = OnBadRecord::refuse;
   Bytes request_max{32UL << 20};
   Duration request_timeout = 60s;
   Bytes memory_max{32UL << 20};

@@ -63,14 +63,9 @@ const Table<LineInput>& input_table() {
               "format", &Row::format, {{"raw", MessageFormat::raw}, {"json", MessageFormat::json}},
               "For syslog. raw: the message as received. json: one JSON object with its fields."),
           size("line_max", &Row::line_max, 1_KiB, 4_MiB,
-               "Maximum length of a line. syslog stores a longer message in pieces; http and otlp refuse it. Default: "
-               "64KiB for syslog, otherwise 1MiB.")
+               "Maximum length of a line. syslog stores a longer message in pieces; with http and otlp it becomes a "
+               "dead letter. Default: 64KiB for syslog, otherwise 1MiB.")
               .like("\"256KiB\""),
-          choice<Row, OnBadRecord, OnBadRecord>(
-              "on_bad_record", &Row::on_bad_record,
-              {{"refuse", OnBadRecord::refuse}, {"dead_letter", OnBadRecord::dead_letter}},
-              "For http: a record is no JSON, or exceeds line_max. refuse: store nothing of its request. dead_letter: "
-              "keep the record as a dead letter, after the filters of its route, and store the others."),
           size("request_max", &Row::request_max, 1_KiB, 64_MiB,
                "For http and otlp: maximum size of a body, before and after its decompression."),
           duration("request_timeout", &Row::request_timeout, 1s, std::chrono::hours(1),
@@ -110,7 +105,6 @@ const Table<InputToken>& input_token_table() {
 bool input_uses_key(InputProtocol protocol, std::string_view key) {
   if (key == "transport" || key == "format") return protocol == InputProtocol::syslog;
   if (key == "category" || key == "categories_max") return protocol != InputProtocol::http;
-  if (key == "on_bad_record") return protocol == InputProtocol::http;
   const bool of_requests =
       key == "token" || key == "allow_anonymous" || key.starts_with("request_") || key.starts_with("idempotency_");
   return !of_requests || protocol != InputProtocol::syslog;
@@ -124,7 +118,6 @@ void check_input_keys(const LineInput& input, const At& at, Diagnostics& out) {
       {"format", input.format != fallback.format},
       {"category", !input.category.empty() && input.category != input.name},
       {"categories_max", input.categories_max != fallback.categories_max},
-      {"on_bad_record", input.on_bad_record != fallback.on_bad_record},
       {"token", !input.tokens.empty()},
       {"allow_anonymous", input.allow_anonymous},
       {"request_max", input.request_max != fallback.request_max && input.request_max != kFormerRequestMax},

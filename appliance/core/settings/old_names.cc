@@ -18,6 +18,7 @@ constexpr std::string_view kOldestFirst = "the oldest lines of a category are al
 constexpr std::array kDeletedKeys{
     DeletedKey{"upstream", "live_ratio", kOldestFirst},
     DeletedKey{"upstream", "live_share", kOldestFirst},
+    DeletedKey{"input", "on_bad_record", "a bad record always becomes a dead letter"},
     DeletedKey{"route", "origin", "events always carry the name of their node and the path of their file"},
     DeletedKey{"agent.category", "multiline_newlines", "outputs that can carry a newline always get the original text"},
     DeletedKey{"upstream", "safe_mapping", "index names are always valid, and the event is always the text `message`"},

@@ -285,8 +285,9 @@ constexpr AlarmKind kAlarmKinds[] = {
      "The node has stopped while lines of syslog waited in memory for room on disk.",
      "Handle the alarm input_blocked before the next stop. Then run `posthouse alarms resolve input_lines_lost`."},
     {"input_records_lost", Severity::error,
-     "An OTLP input has left out records that are invalid or longer than input.line_max. Senders do not retry them.",
-     "Correct the sender, or raise input.line_max. Then run `posthouse alarms resolve input_records_lost`."},
+     "An input has left out records that a token may not send, or that are too damaged or too long for a dead letter. "
+     "Senders do not retry them.",
+     "Correct the sender, or the categories of its token. Then run `posthouse alarms resolve input_records_lost`."},
     {"input_refuses", Severity::warning,
      "An input has refused a sender for its protocol, its rights or its request. Most senders then drop their lines.",
      "Correct the sender or the input as the alarm says. It ends ten minutes after the last refusal."},

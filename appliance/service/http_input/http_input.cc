@@ -59,9 +59,7 @@ std::string_view media_fault(std::string_view type, ByteView body, bool filtered
 class LinesReader final : public BodyReader {
  public:
   explicit LinesReader(const settings::LineInput& input)
-      : line_max_(input.line_max.value_or(Bytes{}).value),
-        memory_max_(lines_memory_max(input)),
-        keeps_bad_(input.on_bad_record == settings::OnBadRecord::dead_letter) {}
+      : line_max_(input.line_max.value_or(Bytes{}).value), memory_max_(lines_memory_max(input)) {}
 
   std::string path() const override { return "/events/{category}"; }
 
@@ -99,40 +97,43 @@ class LinesReader final : public BodyReader {
   Result<Content> content_of(const Request& request, const std::string& category, std::string_view type,
                              const filter::Filter* filter) const {
     intake::BadRecords bad;
-    intake::BadRecords* const aside = keeps_bad_ ? &bad : nullptr;
     Content out;
     Lines lines;
     const intake::BodyFormat format = intake::body_format(type);
     if (is_msgpack(type)) {
       if (request.keyed) {  // stored keys have the fingerprint of such a body as text
-        PH_ASSIGN(const Slice text, intake::body_lines(request.body, intake::BodyFormat::lines, request.body.size()));
+        intake::BadRecords none;
+        PH_ASSIGN(const Slice text,
+                  intake::body_lines(request.body, intake::BodyFormat::lines, request.body.size(), none));
         out.fingerprint = add_to_fingerprint(0, text.view());
       }
-      PH_ASSIGN(lines, intake::msgpack_lines(request.body.view(), {line_max_, memory_max_, filter}, aside));
+      PH_ASSIGN(lines, intake::msgpack_lines(request.body.view(), {line_max_, memory_max_, filter}, bad));
     } else if (filter && format == intake::BodyFormat::json) {
       if (request.keyed) {  // without the filter, so that a retry still matches after a change of it
-        PH_ASSIGN(const Slice text, intake::body_lines(request.body, format, line_max_, aside));
+        PH_ASSIGN(const Slice text, intake::body_lines(request.body, format, line_max_, bad));
         out.fingerprint = fingerprint_of(text, std::exchange(bad, {}));
       }
-      PH_ASSIGN(lines, intake::filtered_json_lines(request.body, line_max_, *filter, aside));
+      PH_ASSIGN(lines, intake::filtered_json_lines(request.body, line_max_, *filter, bad));
       out.filter_lines = nullptr;
       out.filter_letters = intake::filter_bad_json;
     } else {
-      PH_ASSIGN(lines.text, intake::body_lines(request.body, format, line_max_, aside));
+      PH_ASSIGN(lines.text, intake::body_lines(request.body, format, line_max_, bad));
       lines.count = count_newlines(lines.text.view());
       if (request.keyed) out.fingerprint = fingerprint_of(lines.text, bad);
     }
     lines.category = category;
     if (lines.received() > 0) out.lines.push_back(std::move(lines));
+    if (!bad.first_fault) return out;
+    if (out.lines.empty()) return std::unexpected(*bad.first_fault);
     out.rejected = bad.count;
-    out.fault = std::move(bad.first_fault);
-    if (bad.count > 0) out.dead_letters = {category, Slice(std::move(bad.lines)), bad.count};
+    out.lost = bad.lost;
+    out.fault = bad.first_fault->detail;
+    if (bad.count > bad.lost) out.dead_letters.push_back({category, Slice(std::move(bad.lines)), bad.count - bad.lost});
     return out;
   }
 
   const size_t line_max_;
   const size_t memory_max_;
-  const bool keeps_bad_;
 };
 
 class OtlpReader final : public BodyReader {
@@ -183,7 +184,7 @@ class OtlpReader final : public BodyReader {
   std::vector<Lines> take_lines(intake::OtlpLogs& logs) const {
     std::map<std::string, std::vector<Resource*>> by_category;
     for (Resource& resource : logs.resources)
-      by_category[category_of(resource.service, resource.host)].push_back(&resource);
+      if (!resource.lines.empty()) by_category[category_of(resource.service, resource.host)].push_back(&resource);
     std::vector<Lines> out;
     for (const auto& [category, resources] : by_category) {
       intake::LinesBuilder small;
@@ -196,6 +197,17 @@ class OtlpReader final : public BodyReader {
         alone ? out.push_back(std::move(lines)) : small.add(lines);
       }
       if (small.received() > 0) out.push_back(small.take(category));
+    }
+    return out;
+  }
+
+  std::vector<Lines> take_bad_lines(intake::OtlpLogs& logs) const {
+    std::vector<Lines> out;
+    for (Resource& resource : logs.resources) {
+      if (resource.bad_lines.empty()) continue;
+      const auto table = std::make_shared<const event::LineTable>(std::move(resource.bad_table));
+      out.push_back(
+          {category_of(resource.service, resource.host), Slice(std::move(resource.bad_lines)), table->lines(), table});
     }
     return out;
   }
@@ -226,11 +238,15 @@ class OtlpReader final : public BodyReader {
     for (const Resource& resource : logs.resources) admit(request, resource);
     out.lines = take_lines(logs);
     out.divisible = true;
-    out.filter_lines = intake::filter_otlp_records;
-    out.rejected = logs.too_long + logs.malformed;
+    out.dead_letters = take_bad_lines(logs);
+    out.filter_lines = out.filter_letters = intake::filter_otlp_records;
+    out.lost = out.rejected = logs.too_long + logs.malformed;
+    for (const Lines& letters : out.dead_letters) out.lost -= letters.count;
     out.fault = logs.fault;
     if (logs.too_long > 0)
       out.fault.append(out.fault.empty() ? "" : "; ").append("records are longer than input.line_max");
+    if (out.lines.empty() && out.rejected > 0)
+      return fail(logs.malformed > 0 ? intake::errors::malformed : intake::errors::too_large, out.fault);
     return out;
   }
 

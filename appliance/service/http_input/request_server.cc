@@ -16,6 +16,7 @@
 #include "core/intake/block_gate.h"
 #include "core/intake/content_encoding.h"
 #include "core/intake/errors.h"
+#include "core/intake/record_filters.h"
 #include "core/security/password.h"
 #include "core/security/peer_network.h"
 #include "port/files.h"
@@ -32,6 +33,15 @@ Refusal unavailable(std::string reason) {
 
 Refusal unwritten(const Error& why) {
   return unavailable(why.code == port::file_errors::no_space ? "the disk is full" : "the disk has failed");
+}
+
+std::string denial(const Admission& admission) {
+  return "this token may not send the category " + admission.category;
+}
+
+void set_source(Lines& lines, const http::Exchange& exchange, const Admission& admission) {
+  lines.source = event::encode_source({.peer = event::without_port(exchange.peer().address)});
+  if (admission.filter) lines.source = intake::masked_source(*admission.filter, lines.source);
 }
 
 /// Returns a bearer token, or the password of Basic authentication; empty if the request has neither.
@@ -206,7 +216,7 @@ void RequestServer::count() {
 }
 
 void RequestServer::handle(const http::ExchangePtr& exchange) {
-  const Reasons lettered = std::exchange(lettered_, {}).refused;  // take_turn() returns that request first
+  const Lettered lettered = std::exchange(lettered_, {});  // take_turn() returns that request first
   if (closed_) return refuse(*exchange, unavailable("the input is being closed"));
   auto posted = read(exchange);
   if (!posted) return refuse(*exchange, posted.error());
@@ -242,6 +252,7 @@ std::expected<RequestServer::Posted, Refusal> RequestServer::read(const http::Ex
     return admit(out, category, masked).filter.get();
   };
   PH_ASSIGN(out.content, reader_->read({*exchange, std::move(body), !key.empty(), filter_of}));
+  leave_out_denied(out);
   for (const Lines& lines : out.content.lines) out.events += lines.received();
   if (out.events > kEventsMax)
     return std::unexpected(Refusal{413, "TOO_LARGE", fmt::format("a request may have {} events", kEventsMax)});
@@ -269,6 +280,31 @@ const Admission& RequestServer::admit(Posted& posted, const std::string& categor
   return entry->second;
 }
 
+/// The rights are those for the name that the sender has chosen: redaction must not cost it its lines.
+bool RequestServer::denies(const Posted& posted, const Lines& lines) const {
+  const http::Request& request = posted.exchange->request();
+  const Admission& admission = posted.admissions.at(lines.category);
+  return forbids(request, lines.category) || (admission.overflow && forbids(request, admission.category));
+}
+
+/// Removes the records that the token may not send, unless it may send none; place() refuses that request. They become
+/// no dead letters, because a retry of those would store them.
+void RequestServer::leave_out_denied(Posted& posted) const {
+  BodyReader::Content& content = posted.content;
+  const auto denied = [&](const Lines& lines) { return denies(posted, lines); };
+  if (std::ranges::all_of(content.lines, denied)) return;
+  if (const auto first = std::ranges::find_if(content.lines, denied); first != content.lines.end())
+    content.fault.append(content.fault.empty() ? "" : "; ").append(denial(posted.admissions.at(first->category)));
+  for (const Lines& lines : content.lines) {
+    if (!denied(lines)) continue;
+    content.rejected += lines.received();
+    content.lost += lines.received();
+  }
+  for (const Lines& letters : content.dead_letters) content.lost += denied(letters) ? letters.count : 0;
+  std::erase_if(content.lines, denied);
+  std::erase_if(content.dead_letters, denied);
+}
+
 /// Notes that a request has met the obstacle of a category. Returns true if it has lasted for kOthersWaitMax.
 bool RequestServer::blocked_for_long(const std::string& category) {
   constexpr Duration kRetryPauseMax = 120s;  // after a longer silence, the obstacle may be a new one
@@ -281,14 +317,14 @@ bool RequestServer::blocked_for_long(const std::string& category) {
 
 /// Adds the categories that are left out to Posted::refused, or returns the refusal of the whole request. Lines that
 /// could wait at their sender are left out only for the sake of other lines.
-std::optional<Refusal> RequestServer::check_obstacles(Posted& posted, const std::vector<Lines*>& all) {
+std::optional<Refusal> RequestServer::check_obstacles(Posted& posted) {
   std::optional<Refusal> retry;
   bool others = false, recent = false;
   const std::string& name = posted.exchange->caller().name;
   const std::string sender = name.empty() ? "" : fmt::format("{} at input {}", name, settings_.name);
-  for (const Lines* lines : all) {
-    if (posted.content.divisible && posted.refused.contains(lines->category)) continue;
-    const std::string& category = posted.admissions.at(lines->category).category;
+  for (const Lines& lines : posted.content.lines) {
+    if (posted.refused.contains(lines.category)) continue;
+    const std::string& category = posted.admissions.at(lines.category).category;
     const auto obstacle = gate_.writer()->obstacle(category, sender);
     if (!obstacle) {
       blocked_.erase(category);
@@ -299,7 +335,7 @@ std::optional<Refusal> RequestServer::check_obstacles(Posted& posted, const std:
     if (!posted.content.divisible)
       return obstacle->permanent ? Refusal{507, "INSUFFICIENT_STORAGE", obstacle->reason}
                                  : unavailable(obstacle->reason);
-    posted.refused[lines->category] = obstacle->reason;
+    posted.refused[lines.category] = obstacle->reason;
     if (obstacle->permanent) continue;
     retry = unavailable(obstacle->reason);
     recent = !blocked_for_long(category) || recent;
@@ -308,43 +344,48 @@ std::optional<Refusal> RequestServer::check_obstacles(Posted& posted, const std:
 }
 
 /// Decides the categories of the lines and filters them, or returns the reason why they cannot be written now.
-/// `lettered`: their dead letters are on disk.
-std::optional<Refusal> RequestServer::place(Posted& posted, const Reasons& lettered) {
+/// `lettered`: the dead letters that are on disk, if the request is handled again.
+std::optional<Refusal> RequestServer::place(Posted& posted, const Lettered& lettered) {
   BodyReader::Content& content = posted.content;
-  std::vector<Lines*> all;
-  for (Lines& lines : content.lines) all.push_back(&lines);
-  if (content.dead_letters.count > 0) all.push_back(&content.dead_letters);
-  for (const Lines* lines : all) {
-    const Admission& admission = posted.admissions.at(lines->category);
-    if (admission.overflow && lettered.empty()) gate_.note_overflow(lines->received());
-    // The rights are those for the name that the sender has chosen: redaction must not cost it the request.
-    const http::Request& request = posted.exchange->request();
-    if (forbids(request, lines->category) || (admission.overflow && forbids(request, admission.category)))
-      return Refusal{403, "FORBIDDEN", "this token may not send the category " + admission.category};
+  for (const Lines& lines : content.lines) {
+    const Admission& admission = posted.admissions.at(lines.category);
+    if (admission.overflow && !lettered.exchange) gate_.note_overflow(lines.received());
+    if (denies(posted, lines)) return Refusal{403, "FORBIDDEN", denial(admission)};
   }
-  posted.refused = lettered;
-  if (auto refusal = check_obstacles(posted, all)) return refusal;
+  posted.refused = lettered.refused;
+  if (auto refusal = check_obstacles(posted)) return refusal;
+  if (!lettered.exchange) add_bad_letters(posted);
   std::vector<Lines> stored;
-  for (Lines* lines : all) {
-    const Admission& admission = posted.admissions.at(lines->category);
-    const std::string own = std::exchange(lines->category, admission.category);
-    const bool bad = lines == &content.dead_letters, left_out = content.divisible && posted.refused.contains(own);
-    if (bad)
-      posted.refused[own] =
-          fmt::format("refused {} of a request; {}", counted(content.rejected, "record"), content.fault);
-    if (left_out) posted.left_out += lines->count;
-    const auto apply = bad ? content.filter_letters : content.filter_lines;
-    if (admission.filter && apply) apply(*admission.filter, *lines);
-    lines->source = event::encode_source({.peer = event::without_port(posted.exchange->peer().address)});
-    if (admission.filter) lines->source = intake::masked_source(*admission.filter, lines->source);
-    if (!bad && !left_out)
-      stored.push_back(std::move(*lines));
-    else if (!lettered.contains(own) && lines->count > 0)
-      posted.letters.push_back(
-          {*lines, fmt::format("input {}{} {}", settings_.name, bad ? "" : ":", posted.refused[own])});
+  for (Lines& lines : content.lines) {
+    const Admission& admission = posted.admissions.at(lines.category);
+    const std::string own = std::exchange(lines.category, admission.category);
+    const bool left_out = posted.refused.contains(own);
+    if (left_out) posted.left_out += lines.count;
+    if (admission.filter && content.filter_lines) content.filter_lines(*admission.filter, lines);
+    set_source(lines, *posted.exchange, admission);
+    if (!left_out)
+      stored.push_back(std::move(lines));
+    else if (!lettered.refused.contains(own) && lines.count > 0)
+      posted.letters.push_back({lines, fmt::format("input {}: {}", settings_.name, posted.refused[own])});
   }
   content.lines = std::move(stored);
   return std::nullopt;
+}
+
+void RequestServer::add_bad_letters(Posted& posted) const {
+  BodyReader::Content& content = posted.content;
+  for (Lines& letters : content.dead_letters) {
+    const Admission& admission = posted.admissions.at(letters.category);
+    letters.category = admission.category;
+    if (admission.filter) {
+      content.filter_letters(*admission.filter, letters);
+      intake::mask_cut_strings(*admission.filter, letters);
+    }
+    set_source(letters, *posted.exchange, admission);
+    if (letters.count > 0)
+      posted.letters.push_back({letters, fmt::format("input {} refused {} of a request; {}", settings_.name,
+                                                     counted(content.rejected, "record"), content.fault)});
+  }
 }
 
 /// The letters precede the lines: after the commit of the key, a retry could no longer bring them. The request is then
@@ -371,7 +412,7 @@ void RequestServer::store_dead_letters(const Posted& posted) {
 
 void RequestServer::store(Posted posted) {
   BodyReader::Content& content = posted.content;
-  if (content.divisible && content.rejected > 0) gate_.note_lost(content.rejected, content.fault);
+  if (content.lost > 0) gate_.note_lost(content.lost, content.fault);
   if (posted.left_out > 0) {
     const std::string reason = posted.refused.begin()->second + "; its records are dead letters";
     gate_.note_refusal(posted.exchange->peer().address, reason);

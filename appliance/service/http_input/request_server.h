@@ -3,9 +3,11 @@
 //
 //   address and token -> body -> wait for room in the gate -> decompression -> lines -> rights, obstacles -> commit
 //
-// The senders take turns. The lines of a request are stored as a whole or not at all. It waits for a slow disk and for
-// a reload, but a full disk or spool is answered with 503 at once, because the sender can keep its lines better than
-// the node's memory.
+// A bad record costs only itself, because most senders drop a request that gets a 4xx. It becomes a dead letter.
+//
+// The senders take turns. The other lines of a request are stored as a whole or not at all. It waits for a slow disk
+// and for a reload, but a full disk or spool is answered with 503 at once, because the sender can keep its lines better
+// than the node's memory.
 //
 // A request with several categories is the exception: one category must not cost the others. Its lines become dead
 // letters if they are refused for good, or if their obstacle has lasted for kOthersWaitMax.
@@ -39,11 +41,12 @@ class BodyReader {
  public:
   struct Content {
     std::vector<Lines> lines;
-    uint64_t rejected = 0;     // events that the response reports as not stored
-    std::string fault{};       // of the first of them
-    Lines dead_letters{};      // all of them, or none
-    bool divisible = false;    // the response can report that some categories are not stored
-    uint64_t fingerprint = 0;  // only with Request::keyed. Stored keys have it, so it must never change
+    uint64_t rejected = 0;              // events that the response reports as not stored
+    std::string fault{};                // of the first of them
+    std::vector<Lines> dead_letters{};  // the bad records among them
+    uint64_t lost = 0;                  // those of them that become no dead letter
+    bool divisible = false;             // the response can report that some categories are not stored
+    uint64_t fingerprint = 0;           // only with Request::keyed. Stored keys have it, so it must never change
     using ApplyFilter = void (*)(const filter::Filter&, Lines&);
     ApplyFilter filter_lines = intake::apply_filter;  // null: the reader has applied the filter
     ApplyFilter filter_letters = intake::apply_filter;
@@ -115,8 +118,11 @@ class RequestServer final : public LineServer {
   std::expected<Posted, Refusal> read(const http::ExchangePtr& exchange);
   const Admission& admit(Posted& posted, const std::string& category, const MaskedCategory& masked);
   bool blocked_for_long(const std::string& category);
-  std::optional<Refusal> check_obstacles(Posted& posted, const std::vector<Lines*>& all);
-  std::optional<Refusal> place(Posted& posted, const Reasons& lettered);
+  bool denies(const Posted& posted, const Lines& lines) const;
+  void leave_out_denied(Posted& posted) const;
+  std::optional<Refusal> check_obstacles(Posted& posted);
+  std::optional<Refusal> place(Posted& posted, const Lettered& lettered);
+  void add_bad_letters(Posted& posted) const;
   void store_dead_letters(const Posted& posted);
   void store(Posted posted);
   void repeat(const Posted& posted);
