@@ -20,6 +20,7 @@ enum class ReleaseFeature : uint8_t {
   hashed_ids,
   retention_of_unconfirmed,
   chained_checkpoints,
+  context_in_limits,
 };
 
 struct ReleaseFeatureRow {
@@ -42,6 +43,8 @@ inline constexpr ReleaseFeatureRow kReleaseFeatures[] = {
      "on a nearly full disk, retain_age and retain_size also apply to the newest 1 GiB of unconfirmed chunks"},
     {ReleaseFeature::chained_checkpoints, DataLevel::v0_5_0,
      "from its next start, a relay notices a restore of its disk or memory by all events that it has sent"},
+    {ReleaseFeature::context_in_limits, DataLevel::v0_5_0,
+     "retain_size and quota also count the context of stored events"},
 };
 
 constexpr const ReleaseFeatureRow& feature_row(ReleaseFeature feature) {

@@ -177,6 +177,7 @@ inline constexpr Kind kKinds[] = {
     {"chunk_former_nodes", keys("f/nodes"), kNoVersion, "0.3.0", accept, accept},
     {"chunk_probe", keys("f/probe"), kNoVersion, "0.1.0", accept, accept},
     {"chunk_section", kFile, version(1), "0.3.0", fail, fail},
+    {"chunk_context", kFile, version(1), "0.5.0", skip, skip},
     {"chunk_journal", kFile, version(2), "0.1.0", count, fail},
     {"chunk_journal_mark", keys("f/journal"), version(1), "0.1.0", skip, fail},
     {"chunk_consumer", keys("e/"), version(1), "0.2.0", skip, fail},

@@ -11,6 +11,7 @@
 #include "cli/cli.h"
 #include "cli/events_node.h"
 #include "cli/events_read.h"
+#include "cli/events_search.h"
 #include "cli/ssh.h"
 #include "cli/verbs.h"
 #include "codec/json/read.h"
@@ -19,6 +20,7 @@
 #include "service/admin/json_text.h"
 #include "service/consumers/chunks_api.h"
 #include "service/consumers/read_api.h"
+#include "service/consumers/search_api.h"
 
 namespace ph::cli {
 namespace {
@@ -27,6 +29,8 @@ constexpr ErrorCode kChunkNotWritten{"cli.not_written"};
 
 struct EventsVerbOptions : EventsReadOptions {
   std::string position, chunk, target, route;
+  std::vector<std::string> categories;
+  std::string found_max;
   size_t limit = 100;
 };
 
@@ -49,6 +53,13 @@ int print_chunks(const EventsVerbOptions& o) {
   const auto list = read_list(list_target(events_target(o, "/chunks"), {}, o.limit), o.limit,
                               [&client](http::Request request) { return client.send(std::move(request)); });
   return list ? print_document(o, *list, consumers::chunks_text) : client.code();
+}
+
+int print_categories(const EventsVerbOptions& o) {
+  EventsClient client(o);
+  const auto list =
+      client.send({.target = std::string(consumers::kEventsPath) + query_text({{"cluster", o.cluster ? "true" : ""}})});
+  return list ? print_document(o, *list, consumers::categories_text) : client.code();
 }
 
 int delete_below_category(const EventsVerbOptions& o, const std::string& kind, const std::string& name) {
@@ -95,9 +106,22 @@ void add_cluster_flag(CLI::App& verb, EventsVerbOptions& o) {
   verb.add_flag("--cluster", o.cluster, "on all members of the cluster, with one position");
 }
 
-void add_range_options(CLI::App& verb, EventsVerbOptions& o) {
+void add_selection_options(CLI::App& verb, EventsVerbOptions& o) {
+  // A variable of a script that is not set must not select everything.
+  const auto add = [&verb](const char* name, std::string& to, const char* help) {
+    verb.add_option(name, to, help)->check([](const std::string& text) { return text.empty() ? "it is empty" : ""; });
+  };
+  add("--origin", o.origin, "name or mask of a site, node, file, host, address, pod, container or MQTT client");
+  add("--topic", o.topic, "MQTT topic filter, such as shop/+/door");
+  add("--match", o.match, "regular expression for a part of the event");
+  add("--event-since", o.event_since, "earliest own time of an event: 2026-11-30T09:00:00Z, or an age like 15m");
+  add("--event-until", o.event_until, "latest own time");
   verb.add_option("--since", o.since, "earliest time of storing: 2026-11-30T09:00:00Z, or an age like 15m");
   verb.add_option("--until", o.until, "latest time of storing");
+}
+
+void add_range_options(CLI::App& verb, EventsVerbOptions& o) {
+  add_selection_options(verb, o);
   verb.add_option("--after", o.after, "begin behind this position");
   verb.add_flag("--fail-on-gap", o.fail_on_gap, "stop where events are missing, instead of a warning");
   add_cluster_flag(verb, o);
@@ -117,6 +141,7 @@ void add_read_options(CLI::App& read, EventsVerbOptions& o) {
       ->needs(consumer);
   read.add_flag("-f,--follow", o.follow, "wait for further events");
   add_range_options(read, o);
+  read.add_flag("--context", o.context, "each event is a JSON object with its exact bytes, origin, topic and time");
   CLI::Option* const format =
       read.add_option("--format", o.format,
                       "batches: a line `POSITION COUNT` precedes each COUNT events; default with --consumer")
@@ -127,6 +152,20 @@ void add_read_options(CLI::App& read, EventsVerbOptions& o) {
       ->check([](const std::string& command) { return command.empty() ? "the command is empty" : ""; })
       ->needs(consumer)
       ->excludes(format);
+}
+
+void add_search_options(CLI::App& search, EventsVerbOptions& o) {
+  search.add_option("CATEGORY", o.categories, "names or masks of categories; default: all");
+  add_selection_options(search, o);
+  search.add_flag("-f,--follow", o.follow, "wait for further events");
+  search.add_option("--limit", o.found_max, "end after so many events")->type_name("UINT");
+  add_cluster_flag(search, o);
+}
+
+int run_events_verb(const EventsVerbOptions& o, int (*run)(const EventsVerbOptions&)) {
+  if (o.bucket.empty() || !o.needs_context()) return run(o);
+  return report_error(kInvalid,
+                      {store_errors::invalid, "a bucket has no context; it selects only by --since and --until"});
 }
 
 }  // namespace
@@ -141,13 +180,18 @@ void add_events_verbs(CLI::App& app, int& code) {
   const auto verb = [&](const std::string& name, const std::string& help, int (*run)(const EventsVerbOptions&)) {
     CLI::App* const out = events->add_subcommand(name, help);
     add_client_options(*out, *o);
-    if (name != "consumers") out->add_option("CATEGORY", o->category, "name of the category")->required();
-    out->callback([o, run, &code] { code = run(*o); });
+    if (name != "consumers" && name != "categories" && name != "search")
+      out->add_option("CATEGORY", o->category, "name of the category")->required();
+    out->callback([o, run, &code] { code = run_events_verb(*o, run); });
     return out;
   };
   using Options = const EventsVerbOptions&;
   // NOLINTNEXTLINE(clang-analyzer-cplusplus.NewDeleteLeaks): a closure of CLI11 owns a copy of each callback.
   add_read_options(*verb("read", "print the events of a category", [](Options x) { return read_events(x); }), *o);
+  add_search_options(*verb("search", "find events by origin, topic, time and text, in any categories",
+                           [](Options x) { return search_events(x, x.categories, x.found_max); }),
+                     *o);
+  add_cluster_flag(*verb("categories", "list the categories of stored events", print_categories), *o);
   CLI::App* const confirm =
       verb("confirm", "advance the position of a consumer", [](Options x) { return confirm_events(x, x.position); });
   confirm->add_option("POSITION", o->position, "position of the last processed batch, or `end`")->required();

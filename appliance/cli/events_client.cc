@@ -42,7 +42,12 @@ void add_client_options(CLI::App& verb, EventsOptions& options) {
 }
 
 std::string events_target(const EventsOptions& options, const std::string& rest, const Parameters& parameters) {
-  std::string out = std::string(consumers::kEventsPath) + "/" + http::percent_encode(options.category) + rest;
+  return std::string(consumers::kEventsPath) + "/" + http::percent_encode(options.category) + rest +
+         query_text(parameters);
+}
+
+std::string query_text(const Parameters& parameters) {
+  std::string out;
   char separator = '?';
   for (const auto& [name, value] : parameters)
     if (!value.empty()) out += std::exchange(separator, '&') + std::string(name) + "=" + http::percent_encode(value);

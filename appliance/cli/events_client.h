@@ -24,6 +24,8 @@ struct EventsOptions : NodeOptions {
 
 /// Adds the options of add_node_options(), and those for another node unless an SSH client runs this process.
 void add_client_options(CLI::App& verb, EventsOptions& options);
+/// Returns the query with the parameters that have a value.
+std::string query_text(const Parameters& parameters);
 /// Returns the target of a request: the path of the category, `rest`, and the parameters that have a value.
 std::string events_target(const EventsOptions& options, const std::string& rest, const Parameters& parameters = {});
 

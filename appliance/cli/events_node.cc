@@ -33,19 +33,6 @@ std::vector<std::string> texts_of_array(const boost::json::object& from, std::st
   return out;
 }
 
-EventBatch batch_of_head(const boost::json::object& head) {
-  EventBatch out{.position = text_field(head, "position"),
-                 .events = number_field(head, "events"),
-                 .missed_bytes = number_field(head, "missed_bytes"),
-                 .damaged = texts_of_array(head, "damaged"),
-                 .absent = texts_of_array(head, "absent")};
-  for_each_object(head, "gaps", [&out](const boost::json::object& gap) {
-    out.gaps.push_back(
-        {text_field(gap, "after"), text_field(gap, "until"), text_field(gap, "node"), flag_field(gap, "certain")});
-  });
-  return out;
-}
-
 ErrorCode store_code_of(const boost::json::object& refusal) {
   const std::string code = text_field(refusal, "code");
   if (code == "GAP") return store_errors::gap;
@@ -96,12 +83,6 @@ class BatchReader {
   boost::json::object head_;
   uint64_t left_ = 0;
 };
-
-/// Without events, no write would notice that the reader of the output has gone.
-void end_if_output_is_closed() {
-  pollfd output{STDOUT_FILENO, 0, 0};
-  if (::poll(&output, 1, 0) > 0) std::_Exit(kFailed);
-}
 
 class NodeStore final : public EventStore {
  public:
@@ -171,18 +152,15 @@ class NodeStore final : public EventStore {
 
  private:
   Parameters with_range(const std::string& after, Parameters more) const {
-    more.insert(more.end(), {{"after", after},
-                             {"since", o_.since},
-                             {"until", o_.until},
-                             {"cluster", o_.cluster ? "true" : ""},
-                             {"on_gap", o_.fail_on_gap ? "fail" : ""}});
-    return more;
+    more.insert(more.end(), {{"after", after}, {"on_gap", o_.fail_on_gap ? "fail" : ""}});
+    return with_selection(o_, std::move(more));
   }
 
   std::string read_target(const Read& what) const {
     Parameters more{{"format", "batches"}, {"consumer", o_.consumer}, {"follow", o_.follow ? "true" : ""}};
     if (what.one_batch)
       more.insert(more.end(), {{"batches", "1"}, {"batch_bytes", std::to_string(consumers::kBatchBytesMax)}});
+    if (o_.context || (o_.json && o_.command.empty())) more.emplace_back("context", "true");
     more.emplace_back("lease", what.lease);
     if (what.lease_time > 0s) more.emplace_back("lease_time", fmt::format("{}ms", what.lease_time / 1ms));
     // The node counts this time back from the moment at which it handles the request. Without a margin, it would miss
@@ -248,6 +226,37 @@ class NodeStore final : public EventStore {
 };
 
 }  // namespace
+
+Parameters with_selection(const EventsReadOptions& o, Parameters more) {
+  more.insert(more.end(), {{"since", o.since},
+                           {"until", o.until},
+                           {"event_since", o.event_since},
+                           {"event_until", o.event_until},
+                           {"origin", o.origin},
+                           {"topic", o.topic},
+                           {"match", o.match},
+                           {"cluster", o.cluster ? "true" : ""}});
+  return more;
+}
+
+EventBatch batch_of_head(const boost::json::object& head) {
+  EventBatch out{.position = text_field(head, "position"),
+                 .events = number_field(head, "events"),
+                 .with_context = flag_field(head, "context"),
+                 .missed_bytes = number_field(head, "missed_bytes"),
+                 .damaged = texts_of_array(head, "damaged"),
+                 .absent = texts_of_array(head, "absent")};
+  for_each_object(head, "gaps", [&out](const boost::json::object& gap) {
+    out.gaps.push_back(
+        {text_field(gap, "after"), text_field(gap, "until"), text_field(gap, "node"), flag_field(gap, "certain")});
+  });
+  return out;
+}
+
+void end_if_output_is_closed() {
+  pollfd output{STDOUT_FILENO, 0, 0};
+  if (::poll(&output, 1, 0) > 0) std::_Exit(kFailed);
+}
 
 Result<std::unique_ptr<EventStore>> open_node_store(const EventsReadOptions& options) {
   EventsReadOptions own = options;

@@ -76,6 +76,30 @@ Result<> print_long_json_event(ByteView line, std::string& out) {
   return {};
 }
 
+/// Appends the members `events` and `context`, from the first element to the last one.
+Result<> print_events_and_context(ByteView objects, std::string& out) {
+  constexpr ByteView kText = R"("payload":")", kBinary = R"("payload_base64":")";
+  std::string context;
+  for (const char* separator = ""; !objects.empty(); separator = ",") {
+    const ByteView object = take_line(objects);
+    // The event is the last member, and all quotes in it are escaped.
+    const auto text = static_cast<ptrdiff_t>(object.rfind(kText)),
+               binary = static_cast<ptrdiff_t>(object.rfind(kBinary));
+    if (std::max(text, binary) < 1 || !object.ends_with('}')) return fail(kBatchFailed, "an event has no payload");
+    const auto member = static_cast<size_t>(std::max(text, binary));
+    context.append(separator).append(object.substr(0, std::max<size_t>(member - 1, 1))).push_back('}');
+    ByteView value = object.substr(member + (text > binary ? kText : kBinary).size() - 1);
+    if (text > binary) value.remove_suffix(1);
+    out.append(separator).append(text > binary ? "" : R"({"base64":)");
+    while (!value.empty()) {
+      out += printable_json(std::string(take_slice(value)));
+      PH_TRY(write_if_full(out));
+    }
+  }
+  out.append(R"(],"context":[)").append(printable_json(std::move(context)));
+  return {};
+}
+
 /// Prints the events in slices, because their JSON can be many times as large as the batch.
 Result<> print_json_batch(const EventBatch& batch) {
   constexpr ByteView kEventsBegin = R"("events":[)";
@@ -86,7 +110,8 @@ Result<> print_json_batch(const EventBatch& batch) {
   const std::string around = admin::json_text(head);
   const size_t middle = around.find(kEventsBegin) + kEventsBegin.size();
   std::string out = around.substr(0, middle);
-  for (ByteView rest = batch.lines; !rest.empty();) {
+  if (batch.with_context) PH_TRY(print_events_and_context(batch.lines, out));
+  for (ByteView rest = batch.with_context ? ByteView() : ByteView(batch.lines); !rest.empty();) {
     if (rest.size() < batch.lines.size()) out += ',';
     const size_t size = rest.substr(0, kPrintedSlice).rfind('\n') + 1;
     boost::json::array events;

@@ -10,6 +10,7 @@ namespace ph::cli {
 
 struct EventsReadOptions : EventsOptions {
   std::string consumer, after, since, until;
+  std::string event_since, event_until, origin, topic, match;
   std::string format;            // "lines" or "batches"; empty: batches for a named consumer
   std::string command;           // for the shell; empty: the events are printed
   std::string bucket;            // name of an S3 upstream; empty: the events of a node
@@ -20,6 +21,9 @@ struct EventsReadOptions : EventsOptions {
   bool follow = false;
   bool cluster = false;
   bool fail_on_gap = false;
+  bool context = false;
+
+  bool needs_context() const { return context || !(event_since + event_until + origin + topic + match).empty(); }
 };
 
 /// Prints a warning for the events that batches lack.

@@ -33,6 +33,7 @@ struct EventBatch {
   std::string position;
   uint64_t events = 0;
   std::string lines;
+  bool with_context = false;         // each line is a JSON object whose last member has the event
   bool last = false;                 // it reaches the end that the category had at the first read() of this store
   std::vector<EventGap> gaps;        // before `lines`
   uint64_t missed_bytes = 0;         // that retention deleted since the last confirmation

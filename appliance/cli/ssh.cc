@@ -103,8 +103,9 @@ constexpr std::string_view kVerbs[] = {"accounts",
                                        "upgrade",
                                        "upstream",
                                        "users"};
-constexpr std::string_view kConsumerVerbs[] = {"events",          "events chunks", "events confirm", "events consumers",
-                                               "events download", "events forget", "events read",    "events release"};
+constexpr std::string_view kConsumerVerbs[] = {
+    "events",        "events chunks", "events confirm", "events consumers", "events download",
+    "events forget", "events read",   "events release", "events search",    "events categories"};
 constexpr std::array<std::string_view, 4> kOptionsRefused = {"--config", "--socket", "--boot", "--fleet"};
 /// Names of arguments that are files or directories of the gateway.
 constexpr std::array<std::string_view, 3> kFileArguments = {"FILE", "DIR", "LSD_CONF"};

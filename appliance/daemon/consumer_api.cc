@@ -14,6 +14,8 @@
 #include "service/consumers/member_disks.h"
 #include "service/consumers/read_api.h"
 #include "service/consumers/replay_api.h"
+#include "service/consumers/search_api.h"
+#include "store/chunk/context_place.h"
 
 namespace ph {
 namespace {
@@ -50,7 +52,8 @@ struct ConsumerApi::Parts {
                   const auto& receiver = assembly.settings()->receiver;
                   return receiver && !receiver->dir.empty() ? &*receiver : nullptr;
                 },
-                [this] { return disks.lost(); }} {}
+                [this] { return disks.lost(); },
+                chunk::context_directory(assembly.settings()->node.data_dir)} {}
 
   LazyJobs jobs{1024};
   consumers::Leases leases;
@@ -63,6 +66,7 @@ struct ConsumerApi::Parts {
 ConsumerApi::ConsumerApi(const node::Ports& ports, const node::Assembly& assembly, http::Router& router)
     : ports_(ports), assembly_(assembly), router_(router), parts_(std::make_unique<Parts>(ports, assembly)) {
   consumers::add_read_route(router, parts_->context, parts_->streams);
+  consumers::add_search_routes(router, parts_->context, parts_->streams);
   consumers::add_consumer_routes(router, parts_->context, parts_->meter);
   consumers::add_consumer_backup_routes(router, parts_->context, assembly.storage().committer());
   if (assembly.peers()) consumers::serve_members(parts_->context);

@@ -1,6 +1,7 @@
 #include "node/options.h"
 
 #include <algorithm>
+#include "store/chunk/context_place.h"
 
 #include "base/mask.h"
 #include "node/audit_wiring.h"
@@ -80,6 +81,7 @@ Result<agent::AgentOptions> agent_options(const settings::Settings& settings, co
 chunk::FilesSinkOptions files_sink_options(const settings::Settings& settings, const Machine& machine) {
   chunk::FilesSinkOptions options{*settings.receiver};
   options.state_directory = settings.node.data_dir + "/files";
+  options.context_directory = chunk::context_directory(settings.node.data_dir);
   options.open_files_max = std::min(options.open_files_max, machine.descriptor_share);
   // New chunks are synced together, each with a descriptor for itself and one for its directory.
   options.sync_each_max = std::min(options.sync_each_max, machine.descriptor_share / 2);

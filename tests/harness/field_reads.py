@@ -92,4 +92,6 @@ def reads(text, shared=None):
 
 def writes(text):
     """Returns the names under which a source writes fields without columns."""
-    return {one or other for one, other in re.findall(r'\{"(\w+)",|\["(\w+)"\](?: =[ \n]|\.emplace_)', plain(text))}
+    in_objects = re.findall(r'\{"(\w+)",|\["(\w+)"\](?: =[ \n]|\.emplace_)', plain(text))
+    in_text = re.findall(r'\bput_text_member\(\w+, "(\w+)"|\.append\(R?"[(,]*\\?"(\w+)\\?":', text)
+    return {one or other for one, other in in_objects + in_text}

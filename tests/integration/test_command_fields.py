@@ -17,9 +17,9 @@ from program import Program  # noqa: E402
 
 FOLDERS = ("cli", "service/admin", "service/consumers", "service/dashboard", "service/fleet", "service/tally", "service/upgrade")
 SHARED_READERS = {"consumers_table": 1}
-# Names that are no fields of a response: two undescribed members of requests, and a keyword of JSON Schema.
+# Names that are no fields of a response: two undescribed members of requests, a keyword of JSON Schema, and two fields of events.
 OTHER_NAMES = {("service/admin/api_login.cc", "expired"), ("service/dashboard/login.cc", "old_password"),
-               ("service/admin/api_document.cc", "enum")}
+               ("service/admin/api_document.cc", "enum"), ("cli/events_search.cc", "pod"), ("cli/events_search.cc", "container")}
 ALL = "/*"
 STATUS = "/status"
 # The documents that a file reads: routes below /api/v5 with their requests and responses, or the sources that write a document
@@ -32,6 +32,7 @@ DOCUMENTS = {
     "cli/config.cc": ["cli/config.cc", "/configs*"],
     "cli/config_check.cc": ["cli/config_check.cc", "cli/upstream_probe.cc"],
     "cli/events_node.cc": ["/events/*", "service/consumers/*.cc", "service/admin/error_json.cc"],
+    "cli/events_search.cc": ["service/consumers/*.cc", "store/chunk/stored_event.cc"],
     "cli/fleet_actions.cc": ["/fleet/actions"],
     "cli/fleet_enrolment.cc": ["/fleet/invitations*", "/fleet/certificates*"],
     "cli/fleet_rollouts.cc": ["/alarms", "/fleet/gateways", "/fleet/keys", "/fleet/preview", "/fleet/rollouts*", "/fleet/self"],
@@ -69,6 +70,7 @@ DOCUMENTS = {
     "service/admin/status*": [STATUS],
     "service/admin/top.cc": [STATUS],
     "service/admin/trace_api.cc": ["service/admin/trace_api.cc"],
+    "service/consumers/replay_blocks.cc": ["store/chunk/message_line.cc"],
     "service/dashboard/summary.cc": ["service/dashboard/summary.cc"],
     "service/fleet/text.cc": ["/fleet", "/fleet/gateways*", "/fleet/preview", "/fleet/rollouts*"],
     "service/tally/documents.cc": ["/audit/path"],

@@ -219,7 +219,7 @@ def test_a_key_of_a_consumer_reads_its_categories_and_nothing_else(net):
         for method, operation in operations.items():
             if operation.get("security") != [] and own.ask(method.upper(), path.replace("{category}", "payments"))[0] != 403:
                 permitted.add(path)
-    assert permitted == {"/api/v5/consumers", "/api/v5/logout"}
+    assert permitted == {"/api/v5/consumers", "/api/v5/events", "/api/v5/logout", "/api/v5/search"}
     for body in ({"role": "consumer"}, {"categories": ["a"]}, {"role": "consumer", "categories": "a"}):
         assert admin.ask("POST", "/api/v5/api_key", {"name": "wrong", **body})[0] == 400, body
 

@@ -9,6 +9,7 @@
 
 #include "base/result.h"
 #include "codec/peer/fields.h"
+#include "store/chunk/selection.h"
 
 namespace ph::consumers {
 
@@ -19,7 +20,8 @@ struct Call {
     forget,
     renew,
     release,
-    expire,  // another run may take the lease at once; until then it stays valid
+    expire,      // another run may take the lease at once; until then it stays valid
+    categories,  // their names are the lines of the result
   };
   Kind kind = Kind::read;
   std::string category;
@@ -36,8 +38,14 @@ struct Call {
   uint32_t batch_bytes = 0;
   uint32_t waited_ms = 0;    // for the lease, since the client has chosen `position`
   bool asks_oldest = false;  // for the members of Batch about lost disks
+  chunk::EventForm form = chunk::EventForm::line;
+  std::string origin, topic, pattern;  // these and the next as in chunk::Selection
+  uint64_t event_since_ms = 0, event_until_ms = 0;
+
+  chunk::Selection selection() const { return {origin, topic, pattern, event_since_ms, event_until_ms}; }
   PH_FIELDS(kind, category, consumer, owner, caller, position, lease, lease_ms, lease_of_read, since_ms, until_ms,
-            since_reached, follow, batch_bytes, waited_ms, peer::kMayEnd, asks_oldest)
+            since_reached, follow, batch_bytes, waited_ms, peer::kMayEnd, asks_oldest, peer::kMayEnd, form, origin,
+            topic, pattern, event_since_ms, event_until_ms)
 };
 
 struct Gap {
@@ -72,8 +80,9 @@ struct Batch {
   std::vector<LostDisk> lost_disks;  // of other members
   uint64_t oldest_ms = 0;            // when the oldest event was stored; 0: there is none, or no record of that
   bool has_older_files = false;      // the oldest chunk is older than the store
+  bool selected = false;             // `lines` have the form and selection of the call, which release 0.4.0 ignores
   PH_FIELDS(lines, events, position, end, moved, at_end, missed_bytes, gaps, damaged, absent, notes, consumer_is_new,
-            consumer_has_confirmed, peer::kMayEnd, lost_disks, oldest_ms, has_older_files)
+            consumer_has_confirmed, peer::kMayEnd, lost_disks, oldest_ms, has_older_files, peer::kMayEnd, selected)
 };
 
 /// Runs once, later on the loop.

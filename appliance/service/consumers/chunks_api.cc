@@ -10,6 +10,7 @@
 #include "service/admin/columns.h"
 #include "service/admin/list_page.h"
 #include "service/admin/query_number.h"
+#include "store/chunk/context_place.h"
 
 namespace ph::consumers {
 namespace {
@@ -125,7 +126,9 @@ Result<> remove_closed(const chunk::CategoryPlace& place, const std::string& fil
   PH_ASSIGN(const CommittedChunk found, find_closed(chunks, file));
   if (needed && found.bytes > 0 && found.end() > *needed)
     return fail(errors::conflict, "a named consumer has not confirmed " + file + "; see `posthouse events consumers`");
-  return chunks.remove(found);
+  PH_TRY(chunks.remove(found));
+  (void)place.files.unlink(chunk::context_path(place.context_directory, place.category, file));  // or the sweep does
+  return {};
 }
 
 Result<> delete_chunk(const Context& context, const http::ExchangePtr& exchange) {

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "base/json_text.h"
+#include "base/saved_text.h"
 #include "service/consumers/cluster_position.h"
 #include "service/consumers/local_store.h"
 
@@ -43,10 +44,25 @@ Result<Batch> batch_in(const std::string& member, const Result<std::string>& byt
   return code ? fail(*code, "member " + member + ": " + answer->detail) : absent(answer->detail);
 }
 
+/// Release 0.4.0 has no context, so it cannot select events, and returns bare lines in each form.
+Result<Batch> as_asked(const std::string& member, const Call& call, Result<Batch> batch) {
+  const bool selects = call.kind == Call::Kind::read && batch && !batch->selected;
+  if ((selects && !call.selection().empty()) ||
+      (call.kind == Call::Kind::categories && !batch && batch.error().code == errors::bad_request))
+    return fail(errors::absent, "the member " + member + " is absent: its release cannot search");
+  if (!selects || call.form == chunk::EventForm::line) return batch;
+  const std::string lines = std::exchange(batch->lines, {});
+  chunk::EventPrinter printer(call.form, batch->lines);
+  for (ByteView rest = lines; !rest.empty();) printer.add({take_line(rest)});
+  return batch;
+}
+
 void call_member(const Context& context, const std::string& member, const Call& call, const BatchDone& done) {
-  context.peers->call(member, kEventsService, peer::pack(call),
-                      call.kind >= Call::Kind::renew ? kLeaseTimeout : kDiskTimeout,
-                      [member, done](const Result<std::string>& bytes) { done(batch_in(member, bytes)); });
+  const bool of_lease = call.kind >= Call::Kind::renew && call.kind <= Call::Kind::expire;
+  context.peers->call(member, kEventsService, peer::pack(call), of_lease ? kLeaseTimeout : kDiskTimeout,
+                      [member, call, done](const Result<std::string>& bytes) {
+                        done(as_asked(member, call, batch_in(member, bytes)));
+                      });
 }
 
 class ClusterRead : public std::enable_shared_from_this<ClusterRead> {
@@ -75,6 +91,7 @@ class ClusterRead : public std::enable_shared_from_this<ClusterRead> {
     std::string gap_until;  // of the last reported gap
     uint64_t missed_bytes = 0;
     bool answered = false;
+    bool noted = false;
     bool had_events = false;
     bool absent = false;
     bool finished = false;
@@ -123,8 +140,12 @@ class ClusterRead : public std::enable_shared_from_this<ClusterRead> {
 
   void add(const std::string& key, Member& member, Batch part) {
     if (std::exchange(member.absent, false)) batch_.notes.push_back("the member " + member.name + " is back");
-    if (!std::exchange(member.answered, true)) {
+    // Each call repeats the note about lines without a context.
+    if (!part.notes.empty() && (!member.answered || (!call_.selection().empty() && !member.noted))) {
+      member.noted = true;
       for (const std::string& note : part.notes) batch_.notes.push_back("member " + member.name + ": " + note);
+    }
+    if (!std::exchange(member.answered, true)) {
       if (!call_.follow) end_[key] = part.end;
       member.oldest_ms = part.oldest_ms;
       member.has_older_files = part.has_older_files;
@@ -195,6 +216,7 @@ class ClusterRead : public std::enable_shared_from_this<ClusterRead> {
 struct Outcomes {
   size_t waiting = 0;
   ClusterPosition position;
+  std::string lines;
   std::vector<std::string> absent;
   std::optional<Error> refusal;
   std::optional<Error> unconcerned;  // an error only if no member has performed the change
@@ -202,6 +224,7 @@ struct Outcomes {
 
   void add(Call::Kind kind, const std::string& member, const Result<Batch>& part) {
     performed = performed || part.has_value();
+    if (part) lines += part->lines;
     if (part)
       position[http::percent_encode(member)] = part->position;
     else if (part.error().code == errors::absent)
@@ -216,7 +239,7 @@ struct Outcomes {
   Result<Batch> result() const {
     if (refusal) return std::unexpected(*refusal);
     if (unconcerned && !performed && absent.empty()) return std::unexpected(*unconcerned);
-    return Batch{.position = to_text(position), .absent = absent};
+    return Batch{.lines = lines, .position = to_text(position), .absent = absent};
   }
 };
 

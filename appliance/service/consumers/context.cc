@@ -81,7 +81,7 @@ Result<chunk::CategoryPlace> Context::place_of(const std::string& category, bool
   if (settings::options_of(*in_use, category).mode != settings::FileMode::chunks &&
       (follow || !files.open_directory(in_use->dir + "/" + category)))
     return fail(errors::conflict, "the category " + category + " has mode = \"plain\"; only chunks can be read");
-  return chunk::CategoryPlace{files, store, in_use->dir, category};
+  return chunk::CategoryPlace{files, store, in_use->dir, category, context_directory};
 }
 
 void Context::fail_later(const BatchDone& done, const Error& error) const {

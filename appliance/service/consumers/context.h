@@ -56,6 +56,7 @@ struct Context {
   NodeId node;
   std::function<const settings::Files*()> files_in_use;  // returns null if the node writes no files
   std::function<std::vector<LostDisk>()> lost_disks = [] { return std::vector<LostDisk>(); };
+  std::string context_directory{};  // of chunks
 
   /// Returns the category in the path of a request, if the caller may read its events.
   Result<chunk::CategoryPlace> place_of(const http::Exchange& exchange) const;

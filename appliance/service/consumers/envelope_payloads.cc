@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "base/base64.h"
+#include "store/chunk/message_line.h"
 
 namespace ph::consumers {
 namespace {
@@ -16,8 +17,10 @@ constexpr ByteView kIdMark = R"(,"id":")";
 constexpr ByteView kPayloadMark = R"(","payload":)";
 constexpr ByteView kBase64Mark = R"(","payload_base64":)";
 
+}  // namespace
+
 /// The line is not parsed as a whole, because an embedded document would lose its spelling: spaces, and long numbers.
-std::optional<std::string> payload_of(ByteView line) {
+std::optional<std::string> envelope_payload(ByteView line) {
   if (!line.starts_with(kEnvelopeBegin) || !line.ends_with('}')) return std::nullopt;
   line.remove_suffix(1);
   const size_t text = line.find(kPayloadMark), base64 = line.find(kBase64Mark), mark = std::min(text, base64);
@@ -31,25 +34,15 @@ std::optional<std::string> payload_of(ByteView line) {
   return mark == text ? std::optional(std::move(content)) : security::base64_decode(content);
 }
 
-void append_as_line(std::string& out, ByteView payload) {
-  const bool escapes = payload.contains('\n');
-  for (const char c : payload) {
-    if (escapes && (c == '\\' || c == '\n')) out.push_back('\\');
-    out.push_back(c == '\n' ? 'n' : c);
-  }
-  out.push_back('\n');
-}
-
-}  // namespace
-
 std::string envelope_payloads(ByteView lines) {
   std::string out;
   out.reserve(lines.size());
   while (!lines.empty()) {
     const ByteView line = lines.substr(0, lines.find('\n'));
     lines.remove_prefix(std::min(line.size() + 1, lines.size()));
-    const std::optional<std::string> payload = payload_of(line);
-    append_as_line(out, payload ? ByteView(*payload) : line);
+    const std::optional<std::string> payload = envelope_payload(line);
+    const ByteView text = payload ? ByteView(*payload) : line;
+    (text.contains('\n') ? out.append(chunk::with_escapes(text)) : out.append(text)).push_back('\n');
   }
   return out;
 }

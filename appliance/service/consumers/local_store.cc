@@ -55,7 +55,8 @@ class Cursor {
               .events = read.events,
               .moved = std::exchange(at_, read.end) != read.end,
               .at_end = read.at_end,
-              .damaged = std::move(read.damaged)};
+              .damaged = std::move(read.damaged),
+              .selected = true};
     PH_ASSIGN(out.position, history_.write(read.end));
     if (const auto& last = reader_.last(); last && end_.empty()) {
       PH_ASSIGN(end_, history_.write(*last));
@@ -68,6 +69,9 @@ class Cursor {
     }
     if (!std::exchange(begun_, true) && read.at_end && read.end == chunk::Position{})
       out.notes.push_back("the category " + category_ + " has no stored events");
+    if (read.met_bare_lines && !std::exchange(met_bare_lines_, true))
+      out.notes.push_back("some lines of " + category_ +
+                          " have no context: they match no origin and no topic, and their time is that of storing");
     return out;
   }
 
@@ -78,6 +82,7 @@ class Cursor {
   chunk::Position at_;
   std::string end_;
   bool begun_ = false;
+  bool met_bare_lines_ = false;
 };
 
 class LocalRead : public std::enable_shared_from_this<LocalRead> {
@@ -95,6 +100,8 @@ class LocalRead : public std::enable_shared_from_this<LocalRead> {
 
   Result<> locate(const BatchDone& done) {
     PH_ASSIGN(const chunk::CategoryPlace place, context_.place_of(call_.category, call_.follow));
+    if (const std::string fault = call_.selection().fault(); !fault.empty()) return fail(errors::bad_request, fault);
+    if (call_.form > chunk::EventForm::replay) return fail(errors::bad_request, "this version does not have the form");
     directory_ = place.directory;
     new_consumer_ = named() && !consumer();
     context_.run<Bounds>(
@@ -128,7 +135,9 @@ class LocalRead : public std::enable_shared_from_this<LocalRead> {
         .chunk_interval = settings::options_of(*context_.files_in_use(), call_.category).chunk_interval,
         .follow = call_.follow,
         .since_reached = call_.since_reached,
-        .expects_all = named() && !new_consumer_};
+        .expects_all = named() && !new_consumer_,
+        .selection = call_.selection(),
+        .form = call_.form};
     if (call_.since_ms > 0) range.since = from_unix_ms(static_cast<int64_t>(call_.since_ms));
     if (call_.until_ms > 0) range.until = from_unix_ms(static_cast<int64_t>(call_.until_ms));
     if (call_.asks_oldest) first_bounds_ = bounds;
@@ -239,6 +248,26 @@ Result<> confirm_locally(const Context& context, const Call& call, const BatchDo
   return {};
 }
 
+/// Runs on the thread for files.
+Result<Batch> names_of_categories(port::Files& files, const std::string& path) {
+  Batch out;
+  PH_ASSIGN(const auto directory, files.open_directory(path));
+  PH_TRY(port::each_entry(*directory, [&out](const port::DirectoryEntry& entry) {
+    if (entry.kind == port::FileKind::directory && event::category_fault(entry.name).empty() &&
+        entry.name != "lost+found")
+      out.lines.append(entry.name).push_back('\n');
+  }));
+  return out;
+}
+
+Result<> list_locally(const Context& context, const Call& call, const BatchDone& done) {
+  const settings::Files* const in_use = context.files_in_use();
+  if (!in_use) return fail(errors::no_files, "this node stores no events: receiver.dir is not set");
+  context.run<Batch>(
+      call.caller, [&files = context.files, path = in_use->dir] { return names_of_categories(files, path); }, done);
+  return {};
+}
+
 /// A consumer can be removed also after its category has lost its chunks.
 Result<> change_locally(const Context& context, const Call& call, const BatchDone& done) {
   PH_TRY(check_owner(context, call));
@@ -273,8 +302,9 @@ BatchSource read_locally(const Context& context, const Call& call) {
 
 void call_locally(const Context& context, const Call& call, const BatchDone& done) {
   if (call.kind == Call::Kind::read) return read_locally(context, call)(done);
-  const Result<> begun =
-      call.kind == Call::Kind::confirm ? confirm_locally(context, call, done) : change_locally(context, call, done);
+  const Result<> begun = call.kind == Call::Kind::confirm      ? confirm_locally(context, call, done)
+                         : call.kind == Call::Kind::categories ? list_locally(context, call, done)
+                                                               : change_locally(context, call, done);
   if (!begun) context.fail_later(done, begun.error());
 }
 

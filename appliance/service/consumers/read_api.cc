@@ -15,6 +15,7 @@ struct ReadOptions {
   bool framed = false;
   bool follow = false;
   uint64_t batches = 0;
+  bool with_context = false;
 };
 
 /// The producer of one response.
@@ -62,6 +63,7 @@ class Reading : public std::enable_shared_from_this<Reading> {
     if (!batch.moved && batch.events == 0 && !lacks)
       return context_.loop.now() - sent_at_ >= kSilenceMax ? out + "\n" : out;
     boost::json::object head{{"position", batch.position}, {"events", batch.events}, {"bytes", batch.lines.size()}};
+    if (options_.with_context) head["context"] = true;
     if (!batch.end.empty()) head["end"] = batch.end;
     add_losses(batch, head);
     return out + admin::json_text(head) + "\n";
@@ -92,6 +94,8 @@ Result<> read_consumer(const http::Query& query, Call& call) {
   if (consumer->empty()) return fail(errors::bad_request, "the name of the consumer is empty");
   if (query.find("since") || query.find("until"))
     return fail(errors::bad_request, "a named consumer reads from its position, so it takes neither since nor until");
+  if (!call.selection().empty())
+    return fail(errors::bad_request, "a named consumer confirms all events before its position, so it cannot select");
   call.consumer = *consumer;
   call.lease = lease ? *lease : "";
   call.lease_of_read = lease == nullptr;
@@ -117,6 +121,8 @@ Result<> begin_read(const Context& context, Streams& streams, const http::Exchan
   if (call.follow && call.until_ms > 0) return fail(errors::bad_request, "follow and until exclude each other");
   PH_TRY(read_consumer(query, call));
   PH_ASSIGN(const bool framed, choice_in(query, "format", "batches", "lines", !call.consumer.empty()));
+  PH_ASSIGN(const bool with_context, choice_in(query, "context", "true", "false"));
+  if (with_context) call.form = chunk::EventForm::json;
   const auto bytes = admin::query_number(query, "batch_bytes", kBatchBytesDefault, 4096, kBatchBytesMax);
   const auto batches = admin::query_number(query, "batches", UINT64_MAX, 1, UINT64_MAX);
   if (!bytes) return fail(errors::bad_request, "batch_bytes is a number from 4096 to 1048576");
@@ -125,7 +131,7 @@ Result<> begin_read(const Context& context, Streams& streams, const http::Exchan
   PH_TRY(streams.check_room(*exchange));
   PH_ASSIGN(BatchSource source, request.read(context));
   const auto reading =
-      std::make_shared<Reading>(context, std::move(source), ReadOptions{framed, call.follow, *batches});
+      std::make_shared<Reading>(context, std::move(source), ReadOptions{framed, call.follow, *batches, with_context});
   streams.begin(exchange, std::bind_front(&Reading::next, reading), [&context, request](bool whole) {
     if (!request.call.lease.empty() && !whole)
       request.perform(context, Call::Kind::expire, [](const Result<Batch>&) {});
@@ -149,6 +155,7 @@ void add_read_route(http::Router& router, const Context& context, Streams& strea
              {"waited_ms", "integer", "Refuse `after` if a later position was confirmed within this time."},
              {"follow", "boolean", "true: wait for further events."},
              {"format", "string", R"("lines", or "batches" with positions. Default: "batches" for a consumer.)"},
+             {"context", "boolean", "true: each event is a JSON object with its exact bytes and its context."},
              {"batch_bytes", "integer", "Size of a batch, 4096 to 1048576. Default: 262144."},
              {"batches", "integer", "End after so many batches with events."}}),
         .shape = http::Shape::text}});

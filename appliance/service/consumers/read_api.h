@@ -8,6 +8,7 @@
 //   {"note": text}                                for a person
 //   {"error": text, "code": text}                 the response ends here
 //   an empty line                                 no event came for kSilenceMax
+// With `context`, each event is a line of chunk::EventForm::json, and the line before a batch has "context": true.
 #pragma once
 
 #include "service/consumers/streams.h"

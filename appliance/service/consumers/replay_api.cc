@@ -7,25 +7,25 @@
 #include "base/coding.h"
 #include "base/log.h"
 #include "base/stored_records.h"
-#include "codec/event/block.h"
+#include "codec/event/replayed.h"
 #include "service/admin/json_text.h"
-#include "service/consumers/envelope_payloads.h"
 #include "service/consumers/read_api.h"
+#include "service/consumers/replay_blocks.h"
 #include "service/consumers/request.h"
 
 namespace ph::consumers {
 namespace {
 
-constexpr size_t kBlockHeadMax = 1024;  // with the frame around it
+constexpr size_t kBlockFrameMax = 512;  // bytes around a block in its record
 
 std::string replayed_key(const spool::SegmentLog& log) {
   return stored::prefix("replayed_count") + log.name();
 }
 
-/// Returns the size of the whole lines at the front that fill one block, or of one longer line.
-size_t block_size(ByteView lines) {
-  const size_t newline = lines.substr(0, limits::kBlockBytesMax).rfind('\n');
-  return (newline == ByteView::npos ? lines.find('\n') : newline) + 1;
+/// Returns the id before the first event.
+event::EventId id_of_replay(const Context& context, const ReplayTarget& target) {
+  const uint64_t first = target.target.starts_with("mqtt:") ? event::kFirstReplayedPosition : 0;
+  return {context.node, StreamId{context.loop.random().next()}, first, first};
 }
 
 class Replay : public std::enable_shared_from_this<Replay> {
@@ -39,7 +39,7 @@ class Replay : public std::enable_shared_from_this<Replay> {
         writing_(std::move(writing)),
         target_(std::move(target)),
         source_(std::move(source)),
-        stream_{context.loop.random().next()} {}
+        blocks_(target_.category, id_of_replay(context, target_)) {}
 
   void next(Done done) {
     auto go_on = [self = shared_from_this(), done = std::move(done)](Result<Batch> batch) {
@@ -60,11 +60,8 @@ class Replay : public std::enable_shared_from_this<Replay> {
       done(piece("\n", Piece::Then::wait));
       return {};
     }
-    if (const settings::Files* const files = context_.files_in_use();
-        files && settings::options_of(*files, target_.category).envelope)
-      batch->lines = envelope_payloads(batch->lines);
     const uint64_t filtered_before = filtered_;
-    PH_ASSIGN(const std::vector<event::Block> blocks, blocks_of(Slice(std::move(batch->lines)), queue.gate));
+    PH_ASSIGN(const std::vector<event::Block> blocks, blocks_of(std::exchange(batch->lines, {}), queue.gate));
     batch->events -= std::min(batch->events, filtered_ - filtered_before);
     PH_ASSIGN(const uint64_t before, events_replayed(context_.store, *log));
     std::string total;
@@ -72,7 +69,8 @@ class Replay : public std::enable_shared_from_this<Replay> {
     port::WriteBatch entries;
     entries.put(replayed_key(*log), std::move(total));
     *writing_ = true;
-    for (const event::Block& block : blocks) log->append(Slice(event::encode(block)), block.events, block.accepted_at);
+    const WallTime now = context_.loop.wall_now();  // the age in the queue begins now
+    for (const event::Block& block : blocks) log->append(Slice(event::encode(block)), block.events, now);
     queues_.committer.request({log}, std::move(entries),
                               [self = shared_from_this(), done, read = std::move(*batch)](const Result<>& outcome) {
                                 *self->writing_ = false;
@@ -81,24 +79,20 @@ class Replay : public std::enable_shared_from_this<Replay> {
     return {};
   }
 
-  Result<std::vector<event::Block>> blocks_of(Slice lines, intake::BlockGate* gate) {
+  Result<std::vector<event::Block>> blocks_of(ByteView records, intake::BlockGate* gate) {
+    const settings::Files* const files = context_.files_in_use();
+    const bool envelopes = files && settings::options_of(*files, target_.category).envelope;
+    PH_ASSIGN(std::vector<event::Block> made, blocks_.make(records, envelopes, context_.loop.wall_now()));
     std::vector<event::Block> out;
-    while (!lines.empty()) {
-      const size_t size = block_size(lines.view());
-      event::Block block;
-      block.category = target_.category;
-      block.id = {context_.node, stream_, offset_, offset_ + size};
-      block.payload = lines.sub(0, size);
-      block.events = count_newlines(block.payload.view());
-      block.accepted_at = context_.loop.wall_now();
-      offset_ += size;
-      lines = lines.sub(size);
+    for (event::Block& block : made) {
       intake::BlockGate::Passed passed =
           gate ? gate->pass_again(block) : intake::BlockGate::Passed{{std::move(block)}, {}};
       filtered_ += passed.counts.dropped;
       for (event::Block& part : passed.blocks) {
-        if (part.payload.size() > limits::kRecordMax - kBlockHeadMax)
-          return fail(errors::conflict, "a line is too long for a record");
+        std::string header;
+        event::encode_header(part, header);
+        if (header.size() + part.payload.size() > limits::kRecordMax - kBlockFrameMax)
+          return fail(errors::conflict, "an event is too long for a record");
         out.push_back(std::move(part));
       }
     }
@@ -133,9 +127,8 @@ class Replay : public std::enable_shared_from_this<Replay> {
   const std::shared_ptr<bool> writing_;  // of all replays: the stored total is not current
   const ReplayTarget target_;
   const BatchSource source_;
-  const StreamId stream_;
+  ReplayBlocks blocks_;
   std::optional<Batch> held_;  // for which the log had no room
-  uint64_t offset_ = 0;
   uint64_t events_ = 0;
   uint64_t filtered_ = 0;
   bool begun_ = false;
@@ -145,9 +138,10 @@ Result<> begin_replay(const Context& context, Streams& streams, const ReplayQueu
                       const std::shared_ptr<bool>& writing, const http::ExchangePtr& exchange) {
   PH_ASSIGN(Request request, Request::of(context, *exchange));
   request.call.batch_bytes = kBatchBytesMax;
+  request.call.form = chunk::EventForm::replay;
   const http::Query& query = exchange->query();
   if (!query.find("to")) return fail(errors::bad_request, "a replay needs a target");
-  if (!query.find("since") && !query.find("after"))
+  if (!query.find("since") && !query.find("event_since") && !query.find("after"))
     return fail(errors::bad_request, "a replay needs a beginning: since or after");
   ReplayTarget target{request.call.category, query.find("route") ? *query.find("route") : "", *query.find("to")};
   PH_TRY(queues.queue_of(target));

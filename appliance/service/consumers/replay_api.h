@@ -2,10 +2,10 @@
 //
 //   POST /api/v5/events/{category}/replay?to=&route=&after=&since=&until=
 //
-// The lines become new events of this node in the retry log of the route and target, so no receiver takes them for
-// duplicates, and no other target gets them. They pass the filters of that route. The response has a JSON line for each
-// batch that is on disk there: {"position", "events", "filtered"} with the sums so far, "notes", and the fields of
-// add_losses(); or {"error"}. A replay ends when its client leaves.
+// The events become new ones of this node (replay_blocks.h) in the retry log of the route and target, so no receiver
+// takes them for duplicates, and no other target gets them. They pass the filters of that route. The response has a
+// JSON line for each batch that is on disk there: {"position", "events", "filtered"} with the sums so far, "notes", and
+// the fields of add_losses(); or {"error"}. A replay ends when its client leaves.
 //
 // Store key c/replayed/<name of the log>: varint, the replayed events in this log since it was made.
 #pragma once

@@ -25,6 +25,18 @@ Result<uint64_t> time_in(const http::Query& query, std::string_view name, WallTi
   return static_cast<uint64_t>(std::max<int64_t>(to_unix_ms(time), 1));
 }
 
+Result<> read_selection(const http::Query& query, WallTime now, Call& call) {
+  for (const auto& [name, to] : {std::pair{"origin", &call.origin}, {"topic", &call.topic}, {"match", &call.pattern}}) {
+    const std::string* const text = query.find(name);
+    if (text && text->empty()) return fail(errors::bad_request, std::string(name) + " is empty");
+    if (text) *to = *text;
+  }
+  PH_ASSIGN(call.event_since_ms, time_in(query, "event_since", now));
+  PH_ASSIGN(call.event_until_ms, time_in(query, "event_until", now));
+  const std::string fault = call.selection().fault();
+  return fault.empty() ? Result<>() : fail(errors::bad_request, fault);
+}
+
 /// `at_stored_position`: retention moves that position over a loss, so the reader finds no gap there.
 Result<> check_complete(const Batch& batch, bool at_stored_position) {
   constexpr std::string_view kRemedy = "; to accept the loss, run once without --fail-on-gap";
@@ -74,20 +86,24 @@ Result<bool> choice_in(const http::Query& query, const std::string& name, const 
 }
 
 Result<Request> Request::of(const Context& context, const http::Exchange& exchange, const std::string& position) {
+  PH_TRY(check_reader(exchange, exchange.parameter("category")));
+  PH_ASSIGN(Request out, of_query(context, exchange, position));
+  out.call.category = exchange.parameter("category");
+  return out;
+}
+
+Result<Request> Request::of_query(const Context& context, const http::Exchange& exchange, const std::string& position) {
   const http::Query& query = exchange.query();
   const std::string* const after = query.find("after");
-  Request out{{.category = exchange.parameter("category"),
-               .owner = owner_of(exchange),
-               .caller = exchange.caller().name,
-               .position = after ? *after : position}};
+  Request out{{.owner = owner_of(exchange), .caller = exchange.caller().name, .position = after ? *after : position}};
   Call& asked = out.call;
-  PH_TRY(check_reader(exchange, asked.category));
   if (after && after->empty()) return fail(chunk::errors::bad_position, "this text is no position of a batch");
   const WallTime now = context.loop.wall_now();
   PH_ASSIGN(asked.since_ms, time_in(query, "since", now));
   PH_ASSIGN(asked.until_ms, time_in(query, "until", now));
   if (asked.until_ms > 0 && asked.since_ms > asked.until_ms)
     return fail(errors::bad_request, "since is later than until");
+  PH_TRY(read_selection(query, now, asked));
   PH_ASSIGN(out.fail_on_gap, choice_in(query, "on_gap", "fail", "report"));
   PH_ASSIGN(out.cluster, choice_in(query, "cluster", "true", "false", is_cluster_position(asked.position)));
   out.cluster = out.cluster && context.peers != nullptr;
@@ -119,14 +135,24 @@ http::Property cluster_parameter() {
   return {"cluster", "boolean", "true: on all members of the cluster. Default with the position of a cluster."};
 }
 
+std::vector<http::Property> selection_query(std::vector<http::Property> others) {
+  others.insert(others.begin(),
+                {{"since", "string", "Earliest time at which the node stored an event: RFC 3339, or an age like 15m."},
+                 {"until", "string", "Latest such time."},
+                 {"event_since", "string", "Earliest own time of an event, in the same forms."},
+                 {"event_until", "string", "Latest own time."},
+                 {"origin", "string", "Name or mask of a site, node, file, host, address, pod, container or client."},
+                 {"topic", "string", "MQTT topic filter."},
+                 {"match", "string", "Regular expression for a part of the event."},
+                 cluster_parameter()});
+  return others;
+}
+
 std::vector<http::Property> range_query(std::vector<http::Property> others) {
   others.insert(others.begin(),
                 {{"after", "string", "Position of a batch; its events and earlier ones are left out."},
-                 {"since", "string", "Earliest time at which the node stored an event: RFC 3339, or an age like 15m."},
-                 {"until", "string", "Latest such time."},
-                 {"on_gap", "string", R"("report", the default, or "fail": stop where events are missing.)"},
-                 cluster_parameter()});
-  return others;
+                 {"on_gap", "string", R"("report", the default, or "fail": stop where events are missing.)"}});
+  return selection_query(std::move(others));
 }
 
 void add_losses(const Batch& batch, boost::json::object& to) {

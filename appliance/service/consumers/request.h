@@ -17,6 +17,9 @@ struct Request {
 
   /// Checks the caller's rights, and reads the parameters of range_query(). A `position` replaces `after`.
   static Result<Request> of(const Context& context, const http::Exchange& exchange, const std::string& position = {});
+  /// The same without a category, so the caller must check the rights.
+  static Result<Request> of_query(const Context& context, const http::Exchange& exchange,
+                                  const std::string& position = {});
 
   /// With `fail_on_gap`, consumer.gap or consumer.absent replaces the first batch that lacks events.
   Result<BatchSource> read(const Context& context) const;
@@ -27,6 +30,8 @@ struct Request {
 Result<WallTime> parse_time_or_age(std::string_view name, std::string_view text, WallTime now);
 
 http::Property cluster_parameter();
+/// Returns the parameters that select events in any category, followed by `others`.
+std::vector<http::Property> selection_query(std::vector<http::Property> others);
 /// Returns the parameters that Request::of() reads, followed by `others`.
 std::vector<http::Property> range_query(std::vector<http::Property> others);
 /// Returns whether the parameter has the value `yes`; `otherwise` if it is missing.

@@ -22,8 +22,13 @@ size_t rank_of(const http::Exchange& exchange) {
 
 class Streams::Stream : public std::enable_shared_from_this<Stream> {
  public:
-  Stream(http::ExchangePtr exchange, Producer producer, Ended ended)
-      : exchange_(std::move(exchange)), producer_(std::move(producer)), ended_(std::move(ended)) {}
+  Stream(http::ExchangePtr exchange, Producer producer, Ended ended, std::string category)
+      : exchange_(std::move(exchange)),
+        producer_(std::move(producer)),
+        ended_(std::move(ended)),
+        category_(std::move(category)) {}
+
+  bool reads(const std::string& category) const { return category_.empty() || category_ == category; }
 
   /// Returns null if the response has ended, or its client has left.
   const http::Exchange* running() const {
@@ -99,6 +104,7 @@ class Streams::Stream : public std::enable_shared_from_this<Stream> {
   http::ExchangePtr exchange_;  // null: ended
   const Producer producer_;
   Ended ended_;
+  const std::string category_;  // empty: any
   std::deque<Piece> pieces_;
   size_t sent_ = 0;  // bytes of the first piece
   bool begun_ = false;
@@ -112,8 +118,7 @@ class Streams::Stream : public std::enable_shared_from_this<Stream> {
 Streams::Streams(const Context& context) : context_(context), timer_(context.loop.make_timer()) {
   watch_ = context.consumers.watch([this](const std::string& category) {
     for (const auto& stream : streams_)
-      if (const http::Exchange* const of = stream->running(); of && of->parameter("category") == category)
-        stream->wake();
+      if (stream->reads(category) && stream->running()) stream->wake();
   });
 }
 
@@ -134,7 +139,15 @@ Result<> Streams::check_room(const http::Exchange& exchange) {
 }
 
 void Streams::begin(const http::ExchangePtr& exchange, Producer producer, Ended ended) {
-  streams_.emplace_back(std::make_shared<Stream>(exchange, std::move(producer), std::move(ended)))->wake();
+  add(std::make_shared<Stream>(exchange, std::move(producer), std::move(ended), exchange->parameter("category")));
+}
+
+void Streams::begin_search(const http::ExchangePtr& exchange, Producer producer) {
+  add(std::make_shared<Stream>(exchange, std::move(producer), Ended(), ""));
+}
+
+void Streams::add(std::shared_ptr<Stream> stream) {
+  streams_.emplace_back(std::move(stream))->wake();
   context_.consumers.counters().streams = streams_.size();
   if (!timer_->pending()) timer_->start(kLookEvery, [this] { look(); });
 }

@@ -47,9 +47,12 @@ class Streams {
   Result<> check_room(const http::Exchange& exchange);
   /// Requires that check_room() has succeeded.
   void begin(const http::ExchangePtr& exchange, Producer producer, Ended ended = {});
+  /// The same for a path without a category. The growth of any category ends its waits.
+  void begin_search(const http::ExchangePtr& exchange, Producer producer);
 
  private:
   class Stream;
+  void add(std::shared_ptr<Stream> stream);
   void look();
   void remove_ended();
 

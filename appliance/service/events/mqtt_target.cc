@@ -9,6 +9,7 @@
 #include "base/log.h"
 #include "codec/event/original_text.h"
 #include "codec/event/passed_nodes.h"
+#include "codec/event/replayed.h"
 #include "codec/event/retained_state.h"
 #include "codec/mqtt/properties.h"
 #include "codec/mqtt/text.h"
@@ -259,7 +260,7 @@ void MqttTarget::take_from(Piece& piece) {
 }
 
 void MqttTarget::pass_on(const Piece& piece, event::EventId id, Slice payload) {
-  if (!tap_ || !tap_->matches(piece.topic)) return;
+  if (!tap_ || event::is_replayed_here(piece.block) || !tap_->matches(piece.topic)) return;
   event::Block one = piece.block;
   one.newline_added = one.truncated = one.piece = false;
   one.table.reset();

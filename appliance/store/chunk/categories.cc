@@ -96,6 +96,7 @@ Category& Categories::get(std::string_view name) {
   c.chunks.compression = c.plain.compression = c.options->compress;
   c.chunks.chunk_max = c.options->chunk_max.value;
   c.chunks.interval = c.options->chunk_interval;
+  if (!options_.context_directory.empty()) c.chunks.context = {&files_, options_.context_directory};
   // "x" compressed and "x.gz" as it is would be one file.
   if (c.options->mode == FileMode::plain && !plain_paths_.insert(c.plain.path()).second)
     c.fault = "its file is that of another category";

@@ -1,5 +1,5 @@
-// Category: the state of one category in the files sink. The sink's loop owns it, except for `chunks`, `recorder`,
-// `index` and `plain`, which belong to the disk thread while a group is written.
+// Category: the state of one category in the files sink. The sink's loop owns it, except for `chunks`, `context`,
+// `recorder`, `index` and `plain`, which belong to the disk thread while a group is written.
 #pragma once
 
 #include <cstdint>
@@ -13,6 +13,7 @@
 #include "base/time.h"
 #include "store/chunk/chunk_recorder.h"
 #include "store/chunk/chunk_writer.h"
+#include "store/chunk/context_files.h"
 #include "store/chunk/files_sink.h"
 #include "store/chunk/plain_writer.h"
 #include "store/chunk/retention.h"
@@ -47,7 +48,9 @@ struct Category {
   uint64_t stored_bytes = 0;    // of its files, as of the last scan and later writes
   Holding holding;              // as of the last scan
   std::vector<LinePart> lines;
+  std::vector<BlockNote> notes;  // of these lines
   ChunkCategory chunks;
+  OpenContext context;
   ChunkRecorder recorder;
   ChunkIndex index;
   PlainCategory plain;

@@ -9,6 +9,14 @@ constexpr size_t kListedAtOnce = 2048;
 constexpr size_t kListedPerStat = 4;  // entries that cost as much as one stat
 constexpr size_t kSumsMax = 64;
 
+/// An error must not stop the retention of the chunk.
+Usage usage_of_context(const ContextPlace& place, const std::string& category, const std::string& file,
+                       uint64_t device) {
+  const auto stat = place.files->stat(context_path(place.directory, category, file)).value_or(std::nullopt);
+  if (!stat) return {};
+  return {0, place.in_limits ? stat->size : 0, stat->device == device ? std::max(stat->size, stat->allocated) : 0};
+}
+
 }  // namespace
 
 Usage& Usage::operator+=(const Usage& more) {
@@ -29,12 +37,21 @@ Result<std::optional<ChunkFile>> ChunkDirectory::find(ChunkName name) {
   for (size_t tried = 0; tried < std::size(kCompressions); ++tried) {
     std::string file = to_file_name(category_, name, kCompressions[likely_]);
     PH_ASSIGN(const auto stat, directory_.stat(file));
-    if (stat && stat->kind == port::FileKind::regular)
-      return ChunkFile{
-          name, std::move(file), {1, stat->size, std::max(stat->size, stat->allocated)}, stat->modified_ns};
+    if (stat && stat->kind == port::FileKind::regular) {
+      Usage usage{1, stat->size, std::max(stat->size, stat->allocated)};
+      if (context_.files) usage += usage_of_context(context_, category_, file, stat->device);
+      return ChunkFile{name, std::move(file), usage, stat->modified_ns, stat->size};
+    }
     likely_ = (likely_ + 1) % std::size(kCompressions);
   }
   return std::nullopt;
+}
+
+Result<> ChunkDirectory::remove(const ChunkFile& chunk) {
+  PH_TRY(directory_.unlink(chunk.file));
+  // After an error, the sweep tries again.
+  if (context_.files) (void)context_.files->unlink(context_path(context_.directory, category_, chunk.file));
+  return {};
 }
 
 Result<bool> ChunkIndex::update(ChunkDirectory& directory, ChunkName open, int64_t& budget, uint64_t recounted) {

@@ -16,6 +16,7 @@
 
 #include "port/files.h"
 #include "store/chunk/chunk_name.h"
+#include "store/chunk/context_place.h"
 
 namespace ph::chunk {
 
@@ -35,22 +36,27 @@ struct ChunkFile {
   std::string file;
   Usage usage;
   int64_t modified_ns = 0;
+  uint64_t size = 0;  // of the file alone
 };
 
 /// The open directory of a category.
 class ChunkDirectory {
  public:
-  ChunkDirectory(port::Directory& directory, std::string category)
-      : directory_(directory), category_(std::move(category)) {}
+  /// With `context`, the usage of a chunk includes that of its context.
+  ChunkDirectory(port::Directory& directory, std::string category, ContextPlace context = {})
+      : directory_(directory), category_(std::move(category)), context_(std::move(context)) {}
 
   /// Returns the regular file with this name and any compression.
   Result<std::optional<ChunkFile>> find(ChunkName name);
+  /// Deletes a chunk, and then its context.
+  Result<> remove(const ChunkFile& chunk);
   port::Directory& files() const { return directory_; }
   const std::string& category() const { return category_; }
 
  private:
   port::Directory& directory_;
   std::string category_;
+  ContextPlace context_;
   size_t likely_ = 0;  // in kCompressions: that of the last file
 };
 

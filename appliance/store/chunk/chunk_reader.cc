@@ -46,6 +46,8 @@ Result<LineBatch> ChunkReader::next(size_t bytes) {
     move_to(std::max(at_, Position{first}));
   }
   LineBatch out;
+  Found found(range_.form, out.lines, bytes);
+  const bool selects = range_.form != EventForm::line || !range_.selection.empty();
   for (size_t count = 0; count < kChunksOfBatchMax && !out.at_end; ++count) {
     PH_ASSIGN(const auto chunk, next_chunk(chunks, out));
     PH_ASSIGN(const auto gap, gap_before(chunks, chunk));
@@ -63,11 +65,12 @@ Result<LineBatch> ChunkReader::next(size_t bytes) {
     PH_ASSIGN(const Choice choice, choose(*chunk));
     out.at_end = choice == Choice::end;
     if (choice != Choice::read) continue;
-    if (out.lines.size() >= bytes) break;
-    PH_TRY(read_chunk(chunks, *chunk, bytes, out));
+    if (found.full()) break;
+    PH_TRY(selects ? read_selected(chunks, *chunk, found, out) : read_chunk(chunks, *chunk, bytes, out));
     if (at_ < chunk->end()) break;
   }
-  out.events = count_newlines(out.lines);
+  out.events = selects ? found.events : count_newlines(out.lines);
+  out.met_bare_lines = found.met_bare_lines && context_.selector().needs_context();
   out.end = at_;
   return out;
 }
@@ -170,6 +173,28 @@ Result<> ChunkReader::read_chunk(const CommittedChunks& chunks, const CommittedC
   if (outcome || outcome.error().code != errors::damaged) return outcome;
   to.damaged.push_back(chunk.file);
   move_to(chunk.end());
+  return {};
+}
+
+/// Lines without a context have no origin and no topic. Their own time is taken to be that of their chunk.
+Result<> ChunkReader::read_selected(const CommittedChunks& chunks, const CommittedChunk& chunk, Found& found,
+                                    LineBatch& to) {
+  Position at = std::max(at_, Position{chunk.name});
+  PH_TRY(context_.read(chunks, chunk, at, found));
+  if (at != at_) move_to(at);
+  if (at_ >= chunk.end() || found.full()) return {};
+  found.met_bare_lines = true;
+  PH_ASSIGN(const ChunkRecord stored, times_of(chunk));
+  const auto ms = [](WallTime time) { return static_cast<uint64_t>(std::max<int64_t>(to_unix_ms(time), 0)); };
+  const Selector& selector = context_.selector();
+  if (!selector.admits_bare_lines() || !selector.may_match(TimeSpan{ms(stored.earliest), ms(stored.latest)})) {
+    move_to(chunk.end());
+    return {};
+  }
+  LineBatch bare;
+  PH_TRY(read_chunk(chunks, chunk, found.wanted, bare));
+  to.damaged.insert(to.damaged.end(), bare.damaged.begin(), bare.damaged.end());
+  context_.add_bare(bare.lines, found);
   return {};
 }
 

@@ -16,10 +16,11 @@
 #include "store/chunk/chunk_record.h"
 #include "store/chunk/committed_chunks.h"
 #include "store/chunk/compressor.h"
+#include "store/chunk/context_reader.h"
 
 namespace ph::chunk {
 
-/// Chunks have no time for each line. The times therefore select whole chunks: all that can have a line between them.
+/// `since` and `until` are times of storing. They select whole chunks: all that can have a line between them.
 struct ReadRange {
   Position after;
   std::optional<WallTime> since;
@@ -28,6 +29,8 @@ struct ReadRange {
   bool follow = false;         // false: the range ends at the lines that are committed at the first batch
   bool since_reached = false;  // an earlier reader of this range has returned lines
   bool expects_all = false;    // chunks that were deleted before the oldest one are a gap, also without `after`
+  Selection selection{};       // must be valid
+  EventForm form = EventForm::line;
 };
 
 struct LineGap {
@@ -37,12 +40,13 @@ struct LineGap {
 };
 
 struct LineBatch {
-  std::string lines;  // whole ones; may be empty
+  std::string lines;  // whole events in the form of the range; may be empty
   uint64_t events = 0;
   Position end;
   bool at_end = false;               // of the range; with `follow`, later batches may have lines again
   std::vector<std::string> damaged;  // names of chunks with skipped bytes
   std::optional<LineGap> gap;
+  bool met_bare_lines = false;  // the selection needs a context, which some lines lack
 };
 
 class ChunkReader {
@@ -52,7 +56,7 @@ class ChunkReader {
   static constexpr size_t kChunksOfBatchMax = 1024;
 
   ChunkReader(CategoryPlace place, const ReadRange& range)
-      : place_(std::move(place)), range_(range), at_(range.after) {}
+      : place_(std::move(place)), range_(range), at_(range.after), context_(place_, range.selection) {}
 
   /// Returns the next lines: about `bytes` of them, or one longer line. After an error, use a new reader.
   /// Errors: those of CommittedChunks, compression.no_memory.
@@ -80,6 +84,7 @@ class ChunkReader {
   Result<ChunkRecord> times_of(const CommittedChunk& chunk) const;
   bool before_since() const { return range_.since && !range_.since_reached; }
   Result<> read_chunk(const CommittedChunks& chunks, const CommittedChunk& chunk, size_t bytes, LineBatch& to);
+  Result<> read_selected(const CommittedChunks& chunks, const CommittedChunk& chunk, Found& found, LineBatch& to);
   Result<> copy_lines(port::File& file, uint64_t end, size_t bytes, std::string& to);
   Result<> inflate_lines(port::File& file, const CommittedChunk& chunk, size_t bytes, std::string& to);
   Result<> unpack_lines(port::File& file, const CommittedChunk& chunk, size_t bytes, std::string& to);
@@ -93,6 +98,7 @@ class ChunkReader {
   Position at_;
   std::optional<Position> last_;  // end of a range without `follow`
   std::optional<Inflation> inflation_;
+  ContextReader context_;
 };
 
 }  // namespace ph::chunk

@@ -30,6 +30,7 @@
 
 #include "base/time.h"
 #include "port/keyed_store.h"
+#include "store/chunk/context_place.h"
 #include "store/chunk/disk_files.h"
 #include "store/chunk/repacker.h"
 #include "store/commit/deferred_syncs.h"
@@ -55,6 +56,7 @@ struct ChunkCategory {
   uint64_t chunk_max = 0;  // bytes of lines, before compression
   Compression compression = Compression::none;
   Duration interval{};
+  ContextPlace context;
 
   ChunkEntry stored;       // value in the store
   bool recovered = false;  // the directory was read since the start

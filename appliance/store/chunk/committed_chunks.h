@@ -25,8 +25,9 @@ namespace ph::chunk {
 struct CategoryPlace {
   port::Files& files;
   port::KeyedStore& store;
-  std::string directory;  // of all categories
-  std::string category;   // a valid name
+  std::string directory;            // of all categories
+  std::string category;             // a valid name
+  std::string context_directory{};  // of all categories; empty: chunks are read without their context
 };
 
 struct CommittedChunk {

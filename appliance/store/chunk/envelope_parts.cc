@@ -28,7 +28,7 @@ std::string envelopes_of(const event::Block& block, const envelope::Here& here, 
 }  // namespace
 
 void append_envelopes(const event::Block& block, const envelope::Here& here, ByteView site, uint64_t group_bytes,
-                      std::vector<LinePart>& to) {
+                      std::vector<LinePart>& to, const std::function<void(const event::Block& part)>& appended) {
   const auto append = [&](const event::Block& part) {
     std::string lines = envelopes_of(part, here, site);
     group_bytes += lines.size();
@@ -38,6 +38,7 @@ void append_envelopes(const event::Block& block, const envelope::Here& here, Byt
       to.emplace_back(lines.size(), [part, here = here.pinned(), from = std::string(site)] {
         return envelopes_of(part, here, from);
       });
+    appended(part);
   };
   if (end_of_part(block, 0) == block.payload.size()) return append(block);
   for (size_t begin = 0, end = 0; begin < block.payload.size(); begin = end) {

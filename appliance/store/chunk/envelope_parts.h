@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <vector>
 
 #include "core/envelope/envelope.h"
@@ -10,7 +11,8 @@
 namespace ph::chunk {
 
 /// Appends the envelopes of a block to a group that has `group_bytes` already. `site` is that of envelope::Envelope.
+/// Runs `appended` for each part of the block, after its LinePart.
 void append_envelopes(const event::Block& block, const envelope::Here& here, ByteView site, uint64_t group_bytes,
-                      std::vector<LinePart>& to);
+                      std::vector<LinePart>& to, const std::function<void(const event::Block& part)>& appended);
 
 }  // namespace ph::chunk

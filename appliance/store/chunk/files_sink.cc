@@ -11,6 +11,7 @@
 #include "store/chunk/categories.h"
 #include "store/chunk/chunk_writer.h"
 #include "store/chunk/consumers.h"
+#include "store/chunk/context_files.h"
 #include "store/chunk/envelope_parts.h"
 #include "store/chunk/known_directory.h"
 #include "store/chunk/message_line.h"
@@ -30,7 +31,9 @@ constexpr std::string_view kReplacedReason = "receiver.dir is another directory 
 /// Work that begin() passes to flush().
 struct Group {
   ScanWork scans;
+  SweepWork sweep;
   std::vector<ChunkWork> chunks;
+  std::vector<ContextWork> contexts;  // in the order of their categories
   std::vector<PlainWork> plain;
   std::vector<Category*> categories;
   std::vector<uint64_t> category_bytes;  // of each of them
@@ -52,6 +55,19 @@ struct Group {
     return t;
   }
 };
+
+/// Appended, but in no group yet.
+struct Pending {
+  uint64_t events = 0;
+  uint64_t bytes = 0;
+};
+
+LineForm form_of_lines(const event::Block& block, const CategoryOptions& options) {
+  if (options.envelope) return LineForm::envelope;
+  if (block.kind == event::BlockKind::lines) return LineForm::unchanged;
+  if (options.format == MessageFormat::json) return LineForm::json;
+  return block.payload.view().contains('\n') ? LineForm::escaped : LineForm::unchanged;
+}
 
 /// The state of the writers after the last group. It is a copy, because their own changes on the disk thread.
 struct WriterReport {
@@ -117,12 +133,12 @@ class SinkImpl final : public FilesSink {
   KnownDirectory directory_;
   Categories categories_;
   StoredSizes sizes_;
+  ContextFiles contexts_;
   SinkTotals totals_;
   RotationTimes rotations_;
   Watchers<const event::Block&> watchers_;
   std::vector<Category*> queued_;
-  uint64_t pending_events_ = 0;
-  uint64_t pending_bytes_ = 0;
+  Pending pending_;
   std::deque<Group> groups_;  // begun, not finished: one being written, and perhaps one that fails with it
   WriterReport written_;
   std::optional<Error> failure_;  // of the last group with lines
@@ -146,6 +162,7 @@ SinkImpl::SinkImpl(FilesSinkOptions options, port::Loop& loop, port::Files& file
       directory_(options_.dir, files, store),
       categories_(options_, loop, files, store),
       sizes_(options_, categories_, loop, files, [this] { committer_.touch(*this); }),
+      contexts_(options_.context_directory, options_.dir, loop, files, [this] { committer_.touch(*this); }),
       rotations_(loop,
                  [this](const std::vector<Category*>& due) {
                    for (Category* c : due) queue(*c);
@@ -242,26 +259,33 @@ void SinkImpl::append(const event::Block& block, std::string_view peer_site) {
   watchers_.run(block);
   Category& c = categories_.place_of(block.category);
   const size_t before = c.lines.size();
-  if (c.options->envelope)
-    append_envelopes(block, options_.here, peer_site, pending_bytes_, c.lines);
+  const LineForm form = form_of_lines(block, *c.options);
+  const auto note = [&](const event::Block& part) {
+    if (c.options->mode != FileMode::chunks || options_.context_directory.empty()) return;
+    c.notes.emplace_back(part, envelope::site_of(part, peer_site.empty() ? ByteView(options_.here.site) : peer_site),
+                         envelope::node_of(part, options_.here), form, c.lines.size());
+  };
+  if (form == LineForm::envelope)
+    append_envelopes(block, options_.here, peer_site, pending_.bytes, c.lines, note);
   else if (block.kind == event::BlockKind::lines)
     c.lines.emplace_back(block.payload);
   else if (c.options->format == MessageFormat::raw)
     append_raw_line(block, c.lines);
   else
     c.lines.emplace_back(Slice(to_json_line(block)));
+  if (form != LineForm::envelope) note(block);
   uint64_t bytes = 0;
   for (size_t i = before; i < c.lines.size(); ++i) bytes += c.lines[i].size();
   c.pending_bytes += bytes;
-  pending_bytes_ += bytes;
+  pending_.bytes += bytes;
   sizes_.appended(c, bytes);
-  pending_events_ += block.events;
+  pending_.events += block.events;
   queue(c);
   committer_.touch(*this);
 }
 
 uint64_t SinkImpl::unwritten_bytes() const {
-  uint64_t bytes = pending_bytes_;
+  uint64_t bytes = pending_.bytes;
   for (const Group& group : groups_) bytes += group.bytes;
   return bytes;
 }
@@ -281,8 +305,8 @@ void SinkImpl::begin(port::WriteBatch&) {
   group.today = date_of(group.wall, options_.utc());
   group.device = directory_.device();
   directory_.store();
-  group.events = std::exchange(pending_events_, 0);
-  group.bytes = std::exchange(pending_bytes_, 0);
+  group.events = std::exchange(pending_.events, 0);
+  group.bytes = std::exchange(pending_.bytes, 0);
   group.categories.swap(queued_);
   for (Category* c : group.categories) {
     c->queued = false;
@@ -295,7 +319,11 @@ void SinkImpl::begin(port::WriteBatch&) {
     else
       group.chunks.push_back({&c->chunks, std::move(c->lines)});
     c->lines.clear();
+    if (!c->notes.empty() && !c->unread)
+      group.contexts.push_back({group.chunks.size() - 1, &c->context, std::move(c->notes)});
+    c->notes.clear();
   }
+  group.sweep = contexts_.next_sweep();
   group.scans = sizes_.next_work();
 }
 
@@ -322,7 +350,9 @@ Result<> SinkImpl::flush() {
   if (group.unread) return std::unexpected(*group.unread);
   if (Result<> mounted = check_mounted(group); !mounted) return group.bytes > 0 ? mounted : Result<>();
   sizes_.run(group.scans);  // first: it may make room
+  contexts_.sweep(group.sweep);
   PH_TRY(chunk_writer_.flush(group.chunks, group.now, group.today, deferred_syncs()));
+  for (ContextWork& work : group.contexts) contexts_.write(group.chunks[work.index], work);
   return plain_writer_.flush(group.plain, deferred_syncs());
 }
 
@@ -352,9 +382,12 @@ void SinkImpl::finished(const Result<>& outcome) {
   else
     fail_group(group, outcome.error());
   sizes_.finished(group.scans);
+  contexts_.finished(group.sweep, group.contexts, outcome.has_value());
+  auto context = group.contexts.begin();
   for (size_t i = 0; i < group.categories.size(); ++i) {
     const uint64_t bytes = group.category_bytes[i];
-    sizes_.written(*group.categories[i], bytes, outcome.has_value());
+    const bool has_context = context != group.contexts.end() && context->open == &group.categories[i]->context;
+    sizes_.written(*group.categories[i], bytes, has_context ? (context++)->bytes : 0, outcome.has_value());
     if (!outcome || bytes == 0) continue;
     group.categories[i]->setback.reset();
     if (options_.consumers) options_.consumers->grew(group.categories[i]->chunks.name);
@@ -461,11 +494,12 @@ FilesSinkStats SinkImpl::stats() const {
   s.repacked_chunks = written_.chunks.repacked;
   s.open_categories = categories_.count();
   s.expired_categories = categories_.removed();
-  s.pending_bytes = pending_bytes_;
+  s.pending_bytes = pending_.bytes;
   s.vanished_chunks = written_.chunks.vanished;
   s.shortened_chunks = written_.chunks.shortened;
   s.abandoned_chunks = written_.chunks.abandoned;
   s.late_commits = written_.chunks.late_commits + written_.plain.late_commits;
+  s.without_context = contexts_.lost_events();
   s.displaced = written_.plain.displaced;
   s.maybe_duplicate = written_.plain.maybe_duplicate;
   s.damaged_entries = categories_.damaged() + totals_.damaged() + plain_writer_.journal_damaged();

@@ -10,6 +10,7 @@
 // abandoned: it keeps its committed size, and the next group goes to a new chunk. Each group makes its own gzip member
 // or zstd frame, so a committed size always ends one (compressor.h). Small ones are joined later (repacker.h).
 // A small append to an open chunk has a copy in the store batch instead of the fdatasync (commit/deferred_syncs.h).
+// The origin, topic and time of the lines in chunks follow after their sync, and get none (context_files.h).
 //
 // Retention and quotas (stored_sizes.h, retention.h) examine a few files with each group. A quota is compared with
 // the last result plus the bytes appended since. It can be exceeded by one frame of lines, and by files of other
@@ -52,8 +53,9 @@ using CategoryOptions = settings::Category;
 struct FilesSinkOptions : settings::Files {
   bool utc() const { return timezone == settings::Timezone::utc; }
 
-  std::string state_directory;  // <data_dir>/files: journal of plain logs, bytes cut in recovery
-  size_t open_files_max = 512;  // then the least recently used is closed
+  std::string state_directory;    // <data_dir>/files: journal of plain logs, bytes cut in recovery
+  std::string context_directory;  // for the context of chunks (context_files.h); empty: none is stored
+  size_t open_files_max = 512;    // then the least recently used is closed
   // files of a group that are synced separately; for more, the whole file system is synced
   size_t sync_each_max = 32;
   commit::DiskReserve* reserve = nullptr;  // of the directory's file system; no lines are written to its reserve
@@ -92,6 +94,7 @@ struct FilesSinkStats {
   uint64_t maybe_duplicate = 0;
   uint64_t displaced = 0;
   uint64_t expired_categories = 0;
+  uint64_t without_context = 0;
   uint64_t deleted_for_space = 0;  // chunks; part of over_max_chunks
   std::string alarm;               // reason why no lines can be written; empty: none
 
@@ -132,6 +135,8 @@ struct FilesSinkStats {
       PH_METRIC(maybe_duplicate,
                 {"files_possible_duplicate_total",
                  "Events copied to a plain log again because the file of the first attempt is missing."}),
+      PH_METRIC(without_context,
+                {"files_without_context_total", "Events that were stored without their context, which had no room."}),
       PH_METRIC(displaced, {"files_displaced_total",
                             "Copies to another file, because another entry is in place of the plain log."}),
   };

@@ -1,6 +1,5 @@
 #include "store/chunk/message_line.h"
 
-#include <algorithm>
 #include <utility>
 
 #include "base/base64.h"
@@ -19,23 +18,24 @@ const Slice& newline() {
 
 }  // namespace
 
+std::string with_escapes(ByteView text) {
+  std::string out;
+  out.reserve(text.size() + text.size() / 8);
+  for (const char c : text) {
+    if (c == '\\' || c == '\n') out.push_back('\\');
+    out.push_back(c == '\n' ? 'n' : c);
+  }
+  return out;
+}
+
 template <class Part>
 void append_raw_line(const event::Block& message, std::vector<Part>& out) {
-  ByteView p = message.payload.view();
-  auto special = static_cast<size_t>(std::count_if(p.begin(), p.end(), [](char c) { return c == '\\' || c == '\n'; }));
-  if (special == 0) {
-    if (!p.empty()) out.emplace_back(message.payload);
-    out.emplace_back(newline());
+  if (message.payload.view().contains('\n')) {
+    out.emplace_back(Slice(with_escapes(message.payload.view()) + "\n"));
     return;
   }
-  std::string line;
-  line.reserve(p.size() + special + 1);
-  for (char c : p) {
-    if (c == '\\' || c == '\n') line.push_back('\\');
-    line.push_back(c == '\n' ? 'n' : c);
-  }
-  line.push_back('\n');
-  out.emplace_back(Slice(std::move(line)));
+  if (!message.payload.empty()) out.emplace_back(message.payload);
+  out.emplace_back(newline());
 }
 template void append_raw_line(const event::Block&, std::vector<Slice>&);
 template void append_raw_line(const event::Block&, std::vector<LinePart>&);

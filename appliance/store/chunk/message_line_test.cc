@@ -39,8 +39,10 @@ std::string property(int id, std::string_view text) {
   return out.append(text);
 }
 
-TEST(RawLine, escapes_backslash_and_newline_alone) {
+TEST(RawLine, escapes_only_a_payload_with_a_newline) {
   EXPECT_EQ(raw("plain"), "plain\n");
+  EXPECT_EQ(raw(R"({"text":"a 24\" screen"})"), R"({"text":"a 24\" screen"})"
+                                                "\n");
   EXPECT_EQ(raw(""), "\n");
   EXPECT_EQ(raw("a\nb\\c\r\td\0e"s), "a\\nb\\\\c\r\td\0e\n"s);
   EXPECT_EQ(raw("\n"), "\\n\n");

@@ -64,7 +64,7 @@ Result<> RemovalPreview::take_oldest(port::Files& files, size_t index) {
   Candidate& candidate = candidates_[index];
   const Category& c = *candidate.category;
   PH_ASSIGN(const auto opened, files.open_directory(c.chunks.path));
-  ChunkDirectory directory(*opened, c.chunks.name);
+  ChunkDirectory directory(*opened, c.chunks.name, c.chunks.context);
   PH_ASSIGN(const auto chunk, c.index.first_from(directory, candidate.next));
   if (!chunk) return {};
   candidate.taken += chunk->usage;

@@ -144,18 +144,18 @@ Result<Usage> Retention::kept(uint64_t open_bytes) {
 
 /// A chunk whose end cannot be read counts as unconfirmed until its consumers are in the next one.
 Position Retention::end_of(const ChunkFile& chunk) const {
-  const auto end = end_offset(directory_.files(), chunk.file, chunk.usage.bytes);
+  const auto end = end_offset(directory_.files(), chunk.file, chunk.size);
   if (end) return {chunk.name, *end};
-  return {chunk.name, std::max(chunk.usage.bytes, rule_.needed->chunk == chunk.name ? rule_.needed->offset + 1 : 0)};
+  return {chunk.name, std::max(chunk.size, rule_.needed->chunk == chunk.name ? rule_.needed->offset + 1 : 0)};
 }
 
 Result<bool> Retention::remove(const ChunkFile& chunk, Removed& counter) {
-  const Position end = rule_.needed ? end_of(chunk) : Position{chunk.name, chunk.usage.bytes};
-  const Result<> gone = directory_.files().unlink(chunk.file);
+  const Position end = rule_.needed ? end_of(chunk) : Position{chunk.name, chunk.size};
+  const Result<> gone = directory_.remove(chunk);
   if (!gone && gone.error().code != port::file_errors::not_found)
     log_warn("chunk_not_removed", {{"category", category_.name}, {"error", gone.error().to_string()}});
   if (!gone) return false;
-  counter.add(chunk.usage.bytes);
+  counter.add(chunk.size);
   deleted_.ends.push_back(end);
   PH_TRY(index_.remove_oldest(directory_, chunk));
   return true;

@@ -2,7 +2,8 @@
 // later chunk, so never the open one, and spares the chunks that a named consumer needs, up to the operator's limit or
 // until the disk is short. Owned by the files sink; it runs on the disk thread in its flush(), and examines a limited
 // number of files with each group.
-// The limits count the bytes of the files. Their blocks and inodes count only at the disk reserve (reserve_rule.h).
+// The limits count the bytes of chunks and their context. Their blocks and inodes count only at the disk reserve
+// (reserve_rule.h).
 //
 // The age of a chunk is the time since its last write. A clock that jumps ahead makes no file old: the jump is
 // subtracted for files that were written before it. Only jumps while this process runs are detected.
@@ -30,6 +31,7 @@ struct KeepRule {
   std::optional<uint64_t> needed_max = {};  // bytes of the newest chunks that stay for it; nullopt: all
   uint64_t needed_min = 0;                  // the same on a short disk, if there is no `needed_max`
   uint64_t recounted = ChunkIndex::kRecounted;
+  bool counts_context = false;
 };
 
 /// Determines the age of a file with a clock that may jump.
@@ -88,7 +90,7 @@ class Retention {
 
   Retention(port::Directory& directory, const ChunkCategory& c, ChunkIndex& index, const KeepRule& rule,
             Deletions& deleted)
-      : directory_(directory, c.name), category_(c), index_(index), rule_(rule), deleted_(deleted) {}
+      : directory_(directory, c.name, c.context), category_(c), index_(index), rule_(rule), deleted_(deleted) {}
 
   /// Updates the index and deletes chunks by the rule. A file that cannot be deleted stays and is tried again.
   Result<Holding> look(const AgeClock& clock, int64_t& budget);

@@ -81,6 +81,7 @@ KeepRule StoredSizes::rule_of(const Category& c) const {
   if (options_.consumers) rule.needed = options_.consumers->first_needed(c.chunks.name);
   if (options_.consumer_lag_max) rule.needed_max = options_.consumer_lag_max->value;
   rule.needed_min = needed_min(options_.data_level());
+  rule.counts_context = level_has(options_.data_level(), ReleaseFeature::context_in_limits);
   if (!used_up(c).empty()) rule.recounted = kFilesPerGroup;  // events wait for the deletion of any chunk
   return rule;
 }
@@ -113,6 +114,7 @@ void StoredSizes::run(ScanWork& work) {
 
 Result<Holding> StoredSizes::scan(ScanWork::Scan& scan, const AgeClock& ages, int64_t& budget) {
   Category& c = *scan.category;
+  if (std::exchange(c.chunks.context.in_limits, scan.rule.counts_context) != scan.rule.counts_context) c.index = {};
   Holding found;
   const auto directory = c.has_chunks() ? files_.open_directory(c.chunks.path) : fail(port::file_errors::not_found);
   if (directory) {
@@ -341,14 +343,16 @@ void StoredSizes::appended(Category& c, uint64_t bytes) {
   promised_bytes_ += bytes;
 }
 
-void StoredSizes::written(Category& c, uint64_t bytes, bool durable) {
+void StoredSizes::written(Category& c, uint64_t bytes, uint64_t context_bytes, bool durable) {
   c.promised_bytes -= bytes;
   promised_bytes_ -= bytes;
   if (!durable) return;
-  c.stored_bytes += bytes;
-  stored_bytes_ += bytes;
+  const bool counts_context = level_has(options_.data_level(), ReleaseFeature::context_in_limits);
+  const uint64_t counted = bytes + (counts_context ? context_bytes : 0);
+  c.stored_bytes += counted;
+  stored_bytes_ += counted;
   if (bytes_until_round_ == UINT64_MAX) return;
-  bytes_until_round_ -= std::min(bytes_until_round_, bytes);
+  bytes_until_round_ -= std::min(bytes_until_round_, bytes + context_bytes);
   if (bytes_until_round_ > 0) return;
   bytes_until_round_ = UINT64_MAX;
   timer_->start(Duration::zero(), [this] { begin_round(); });

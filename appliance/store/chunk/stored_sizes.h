@@ -69,8 +69,8 @@ class StoredSizes {
 
   /// The pending bytes of a category grew.
   void appended(Category& c, uint64_t bytes);
-  /// The group with these bytes ended.
-  void written(Category& c, uint64_t bytes, bool durable);
+  /// The group with these bytes of lines and of context ended.
+  void written(Category& c, uint64_t bytes, uint64_t context_bytes, bool durable);
   /// Files of this size were removed by other programs.
   void forget(uint64_t bytes) { stored_bytes_ -= bytes; }
   uint64_t bytes() const { return stored_bytes_; }

@@ -1078,4 +1078,4 @@ type Metrics = Record<
   |"tls_resumed" |"topics" |"truncated" |"turns" |"unacked_bytes" |"unacked_events" |"uncertain_batches" |"unparsed"
   |"unread_bytes" |"unreadable" |"unreadable_files" |"unrepaired" |"update_bytes" |"vanished" |"vanished_chunks"
   |"waiting" |"waiting_bytes" |"watches_ended" |"watches_silent" |"websocket_faults" |"websocket_refused"
-  |"websocket_upgrades" |"will_bytes" |"writes", number>;
+  |"websocket_upgrades" |"will_bytes" |"without_context" |"writes", number>;
