@@ -431,6 +431,26 @@ export const t = {
     "このクライアントの ID、ユーザー名またはアドレスが禁止されているため、接続できません。",
   ),
 
+  // Search
+  searchHint: text(
+    "Stored events by their own time; without a time, those of the last 15 minutes.",
+    "保存済みのイベントをイベント自身の時刻で検索します。時刻を指定しない場合は直近 15 分です。",
+  ),
+  searchForAdministrators: text("Only administrators can read events.", "イベントを参照できるのは管理者のみです。"),
+  searchPattern: text("Regular expression", "正規表現"),
+  searchFrom: text("From", "開始"),
+  searchUntil: text("Until", "終了"),
+  searchSource: text("Topic or source", "トピック・ソース"),
+  searchIncomplete: text(
+    "The result is incomplete: chunks are deleted or damaged, or a member is absent.",
+    "結果は不完全です。チャンクが削除または破損しているか、応答しないメンバーがあります。",
+  ),
+  searchLimited: (count: string) =>
+    text(
+      `The search has ended after ${count} events. Select fewer to see all of them.`,
+      `${count} 件で検索を終了しました。すべて表示するには条件を絞ってください。`,
+    ),
+
   // Logs
   logsHint: text("The last 1,000 lines of a node, the newest one first.", "ノードの直近 1,000 行（新しい順）。"),
   search: text("Search", "検索"),

@@ -39,7 +39,7 @@ export async function request<T>(method: string, path: string, options: RequestO
   const { response, text } = await exchange(method, path, options).catch(() => {
     throw new Error(method === "GET" ? t.noResponse : t.outcomeUnknown);
   });
-  const content = text && response.headers.get("Content-Type")?.includes("json") ? JSON.parse(text) : text;
+  const content = text && response.headers.get("Content-Type")?.includes("/json") ? JSON.parse(text) : text;
   if (response.ok) return content;
   if (response.status === 401) forgetSession();
   throw new Error(refusalText(response.status, content));

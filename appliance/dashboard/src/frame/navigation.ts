@@ -12,6 +12,7 @@ import { OverviewPage } from "../pages/overview/overview";
 import { ReceiverPage } from "../pages/receiver";
 import { RetainedPage } from "../pages/retained";
 import { RoutesPage } from "../pages/routes";
+import { SearchPage } from "../pages/search";
 import { SubscriptionsPage } from "../pages/subscriptions";
 import { SystemPage } from "../pages/system";
 import { t } from "../texts";
@@ -45,6 +46,7 @@ export const NAVIGATION: { title?: string; pages: Destination[] }[] = [
       { id: "fleet", title: t.fleet, view: FleetPage },
       { id: "routes", title: t.routes, view: RoutesPage },
       { id: "receiver", title: t.receiver, view: ReceiverPage },
+      { id: "search", title: t.search, view: SearchPage },
     ],
   },
   {
