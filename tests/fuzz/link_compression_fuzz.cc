@@ -24,7 +24,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   for (int round = 0; round < 2; ++round) {
     const auto next = reader.peek(frame);
     if (!next) break;
-    if (next->inner.size() > ph::frame_head::kSize + ph::link::kDeltaMax) std::abort();
+    if (next->inner.size() > ph::frame_head::kSize + ph::link::kLongDeltaMax) std::abort();
     reader.pass(*next);
   }
   return 0;

@@ -32,6 +32,24 @@ TEST(Delta, frames_of_all_sizes_come_back_and_a_repetition_is_short) {
   }
 }
 
+TEST(Delta, the_long_dictionary_has_the_events_of_a_hundred_devices) {
+  Random random(1);
+  std::vector<Encoded> frames;
+  for (int device = 0; device < 100; ++device)
+    frames.push_back(encode(Events{.first = 0, .last = 1, .packed = Slice(random_tally(random, 150).head)}));
+  DeltaWriter writer;
+  DeltaReader reader;
+  for (const bool repeated : {false, true})
+    for (const Encoded& frame : frames) {
+      const std::string wire = writer.wrap(frame, true).head;
+      const auto next = reader.peek(wire);
+      ASSERT_TRUE(next);
+      EXPECT_EQ(next->inner.view(), frame.head + std::string(frame.body.view()));
+      EXPECT_EQ(wire.size() < 30, repeated);
+      reader.pass(*next);
+    }
+}
+
 TEST(Delta, refuses_a_truncated_body_further_bytes_another_type_and_an_unknown_history) {
   Random random(1);
   DeltaWriter writer;

@@ -85,6 +85,7 @@ inline constexpr uint64_t onward = 1 << 19;      // receivers only: HELLO.onward
 inline constexpr uint64_t statements = 1 << 24;
 inline constexpr uint64_t relay =
     1 << 25;  // receivers only: the node has links onward, and wants the sender's STATEMENT
+inline constexpr uint64_t long_delta = 1 << 26;  // receivers only: DELTA with the long dictionary
 }  // namespace features
 
 struct Hello {

@@ -72,6 +72,7 @@ struct SenderOptions {
   /// Connections to each address: connection i belongs to receivers[i / connections].
   size_t connections = 1;
   Compress compress = Compress::none;
+  bool metered = false;
   /// No batch is cut to less credit than this; receivers grant more (CREDIT).
   size_t frame_min = 4096;
   /// If set, a hash of each event selects the receiver (hash.h). The order of events with the same key in a stream is

@@ -27,14 +27,16 @@ Encoded SenderFlow::frame_for(ReceiverIndex r, const OutboundBatch& b, Events ev
   SenderPeer& peer = state_.peers[r];
   const size_t plain = events.packed.size();
   const bool trickle = state_.options.compress != Compress::none && is_trickle(plain);
-  const bool delta = trickle && (peer.hello.features & features::delta) && plain + kFrameHead <= kDeltaMax;
+  const bool is_long = state_.options.metered && (peer.hello.features & features::long_delta);
+  const bool delta =
+      trickle && (peer.hello.features & features::delta) && plain + kFrameHead <= (is_long ? kLongDeltaMax : kDeltaMax);
   if (Slice compact = delta ? Slice() : compressed(b, events.packed, peer, trickle); !compact.empty()) {
     events.codec = codecs::zstd;
     events.packed = std::move(compact);
   }
   Encoded frame = encode(std::move(events));
   peer.sent += frame.head.size() + plain;
-  if (delta) frame = deltas_[r].wrap(std::move(frame));
+  if (delta) frame = deltas_[r].wrap(std::move(frame), is_long);
   rate_.take(frame.size(), state_.now);
   for (SenderSource& other : state_.sources)
     if (other.priority > state_.sources[b.stream->source].priority) other.lead -= std::min(other.lead, b.size);

@@ -76,9 +76,9 @@ class LinkServer::Session : public port::ConnectionHandler,
                      .incarnation = server_.options_.incarnation,
                      .features = link::features::zstd | link::features::need | link::features::ask |
                                  link::features::marks | link::features::checkpoint | link::features::owed |
-                                 link::features::delta | link::features::heartbeat | link::features::park |
-                                 (server_.staging_ ? link::features::strict : 0) | link::features::origin |
-                                 link::features::line_table | link::features::details |
+                                 link::features::delta | link::features::long_delta | link::features::heartbeat |
+                                 link::features::park | (server_.staging_ ? link::features::strict : 0) |
+                                 link::features::origin | link::features::line_table | link::features::details |
                                  (server_.options_.reports ? link::features::report : 0) |
                                  (server_.options_.commands ? link::features::commands : 0) |
                                  (server_.options_.tallies ? link::features::tally : 0) |

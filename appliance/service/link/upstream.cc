@@ -384,6 +384,7 @@ Upstream::Upstream(UpstreamOptions options, port::Loop& loop, port::Network& net
   options_.connections = std::max<size_t>(1, options_.connections);
   sender.connections = options_.connections;
   sender.compress = options_.compress;
+  sender.metered = options_.schedule.metered;
   sender.hash = options_.hash;
   sender.round_robin = options_.schedule.round_robin;
   sender.lines_timeout = options_.schedule.lines_timeout;
