@@ -88,7 +88,7 @@ def main():
     net = Net(TREE / "build" / asked.preset / "posthouse", folder, random.Random(1))
     try:
         node = net.node("dc", agent={}, receiver={},
-                        routes=[{"name": "all", "to": ["files"], "time_key": "ts", "origin": True}]).start()
+                        routes=[{"name": "all", "to": ["files"], "time_key": "ts"}]).start()
         shops = [f"shop-{n}" for n in range(asked.shops)]
         stored = fill(node, shops, max(2, asked.events // asked.shops // PERIODS))
         lines, context = (sum(path.lstat().st_size for path in place.rglob("*"))
