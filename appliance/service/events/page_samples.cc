@@ -7,9 +7,16 @@
 namespace ph::relay {
 namespace {
 
-/// Identifies a message. Its topic and payload do not, because templates and filters change them on the way.
 uint64_t accepted_ms(const event::Block& block) {
   return static_cast<uint64_t>(to_unix_ms(block.accepted_at));
+}
+
+/// The time alone does not identify a message: after a snapshot without a clock, a timer fires at the same millisecond
+/// again. The topic is left out, because templates change it on the way. Never 0, which earlier samples have.
+uint32_t payload_mark(const event::Block& block) {
+  constexpr uint32_t kMarks = 4095;  // two bytes of a sample
+  constexpr size_t kHashedMax = 4096;
+  return 1 + crc32c(block.payload.view().substr(0, kHashedMax)) % kMarks;
 }
 
 }  // namespace
@@ -28,7 +35,7 @@ void PageSamples::add(const event::Block& block) {
   if (form == Form::message) {
     if (accepted_ms(block) == latest_ms_) return;
     latest_ms_ = std::max(latest_ms_, accepted_ms(block));
-    insert({block.id.first, 0, static_cast<uint32_t>(accepted_ms(block)), form});
+    insert({block.id.first, payload_mark(block), static_cast<uint32_t>(accepted_ms(block)), form});
     return thin_out();
   }
   const ByteView lines = block.payload.view();
@@ -45,7 +52,8 @@ void PageSamples::add(const event::Block& block) {
 /// of its forgotten future are where the two differ.
 std::optional<uint64_t> PageSamples::keep(const event::Block& block, link::Range positions) {
   const Form form = form_of(block);
-  if (form == Form::message) insert({block.id.first, 0, static_cast<uint32_t>(accepted_ms(block)), form});
+  if (form == Form::message)
+    insert({block.id.first, payload_mark(block), static_cast<uint32_t>(accepted_ms(block)), form});
   if (form == Form::message || form == Form::none) return std::nullopt;
   const ByteView lines = block.payload.view();
   for (size_t at = 0, count = 0; at < lines.size() && count < kKeptLines; ++count) {
@@ -97,7 +105,9 @@ std::optional<bool> PageSamples::matches(const Sample& sample, const event::Bloc
     return matches(sample, event::cut_payload(block, table->offset(next - 1), table->offset(next)));
   }
   if (sample.form != form_of(block)) return std::nullopt;
-  if (sample.form == Form::message) return sample.hash == static_cast<uint32_t>(accepted_ms(block));
+  if (sample.form == Form::message)
+    return sample.hash == static_cast<uint32_t>(accepted_ms(block)) &&
+           (sample.size == 0 || sample.size == payload_mark(block));
   const uint64_t offset = sample.position - block.id.first;
   if (sample.form == Form::joined && (offset > 0 || block.payload.size() <= sample.size)) return std::nullopt;
   return sample.hash == crc32c(block.payload.view().substr(offset, sample.size));

@@ -2,7 +2,8 @@
 // gives a known id to another event (docs/event_identity.md). Pure.
 //
 // Encoding, varints unless noted: latest time of a message, first and length of the contested range, number of samples,
-// each: distance from the previous position, size << 2 | form, u32 hash.
+// each: distance from the previous position, size << 2 | form, u32 hash. A message has its time as the hash, and a
+// short hash of its payload as the size.
 #pragma once
 
 #include <cstdint>
