@@ -246,7 +246,7 @@ def test_each_input_at_each_output(net, request, tmp_path):
         else:
             assert (text, context_at("syslog", places), header) == (*event[:2], f"14 gw {event.context['category']}")
     for event, text in arrived(lambda: [(line,) for line in b"".join(servers["lines"].bodies).decode().splitlines()], events):
-        escaped = event.context["category"] in ("traces", "sensors")
+        escaped = "\n" in event.text and event.context["category"] != "otlp"
         assert text == (event.text.replace("\\", "\\\\").replace("\n", "\\n") if escaped else event.text)
 
 

@@ -170,11 +170,9 @@ std::string_view content_type(Format format) {
 
 Slice message_text(const event::Block& message, Format format) {
   const ByteView payload = message.payload.view();
-  const bool plain = payload.find_first_of("\n\\") == payload.npos;
-  if (format != Format::lines || plain) return message.payload;
+  if (format != Format::lines || !payload.contains('\n')) return message.payload;
   std::string out;
   if (is_json(payload)) {
-    if (payload.find('\n') == payload.npos) return message.payload;
     out = payload;
     std::ranges::replace(out, '\n', ' ');
     return Slice(std::move(out));

@@ -50,7 +50,7 @@ void append_body(std::string& out, const Request& request, const std::vector<Gro
 std::string_view content_type(Format format);
 
 /// Returns the text of an MQTT message for `format`. Lines cannot contain a newline. In JSON documents it is white
-/// space and becomes a space. In other payloads it is written as `\n`, and a backslash as `\\`.
+/// space and becomes a space. In other payloads it is written as `\n`, and a backslash of that payload as `\\`.
 Slice message_text(const event::Block& message, Format format);
 
 /// Values for {category}, {site}, {node} and {batch}.

@@ -359,6 +359,7 @@ TEST(MessageText, is_one_line_that_stays_json_if_it_is_json) {
   };
   EXPECT_EQ(text("{\n \"a\": \"x\\n\"\n}", Format::lines), "{  \"a\": \"x\\n\" }");
   EXPECT_EQ(text("a\\b\nc", Format::lines), "a\\\\b\\nc");
+  EXPECT_EQ(text("C:\\new", Format::lines), "C:\\new");
   EXPECT_EQ(text("a\\b\nc", Format::loki), "a\\b\nc");
 }
 

@@ -648,7 +648,7 @@ TEST_F(LsdUpstreamTest, after_an_unclean_end_the_first_window_is_counted_and_aft
 TEST_F(LsdUpstreamTest, a_message_becomes_a_line_and_a_frame_never_grows_beyond_its_bound) {
   Server server(network, kOne);
   source.add_message(1, "t", "a\nb\\");
-  source.add_message(1, "t", std::string(lsd::kLengthMax / 2, '\\'));  // twice as long as a line
+  source.add_message(1, "t", std::string(lsd::kLengthMax / 2, '\n'));  // twice as long as a line
   source.add_message(1, "t", "c");
   start({kOne});
   settle();
