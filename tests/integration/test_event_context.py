@@ -259,8 +259,6 @@ def test_masks_apply_to_the_context(net, tmp_path, place):
     gateway.send_all()
     for event, _, places, _ in arrived(lambda: from_files(far, gateway.events), gateway.events):
         masked = {part: re.sub(masks["filter"][0]["mask"], "***", value) for part, value in event.context.items()}
-        if place == "gateway" and masked.get("host") == "***":
-            del masked["host"]  # the syslog input leaves out a field of the header that a mask has changed
         assert context_at("envelope", places) == masked
 
 

@@ -171,8 +171,8 @@ void SyslogLines::find_details(const SyslogArrival& arrival, bool masked, Syslog
   if (!arrival.fields) return;
   const syslog::Message& message = *arrival.fields;
   if (!form_.has_removed(message.time)) state.time_ns = time_of_message(message, arrival.received);
-  if (!form_.has_removed(message.host)) event::put_field(state.fields, "host", message.host);
-  if (!form_.has_removed(message.program)) event::put_field(state.fields, "program", message.program);
+  for (const auto& [name, value] : {std::pair{"host", message.host}, {"program", message.program}})
+    event::put_field(state.fields, name, form_.has_removed(value) ? ByteView(form_.without_removed(value)) : value);
   const ByteView severity = syslog::severity_name(message);
   if (!json_ || !masked || form_.line.contains(std::string(R"("severity":")").append(severity).append("\"")))
     event::put_field(state.fields, "severity", severity);

@@ -149,7 +149,8 @@ std::optional<ReceivedHeader> received_header(ByteView line, ByteView fields, co
   const size_t size = message->text.empty() ? line.size() : static_cast<size_t>(message->text.data() - line.data());
   const size_t begin = line.starts_with('<') ? std::min(line.find('>') + 1, size) : 0;
   std::string rest(line.substr(begin, size - begin));
-  if (message->host.empty() && !peer.empty()) {
+  // A masked host has no form that the parser knows, but it is in the fields.
+  if (message->host.empty() && event::field_value(fields, "host").empty() && !peer.empty()) {
     const std::string host = header_field(peer, kHostMax);
     const size_t time_end = rest.starts_with("1 ") ? rest.find(' ', 2) : std::string::npos;
     if (time_end != std::string::npos && rest.compare(time_end, 3, " - ") == 0)
