@@ -1,15 +1,12 @@
 // Takes stored events out of their envelopes (core/envelope/envelope.h), for a replay. Pure.
 #pragma once
 
-#include <optional>
 #include <string>
 
 #include "base/bytes.h"
 
 namespace ph::consumers {
 
-/// Returns the payload of an envelope; nullopt for another line.
-std::optional<std::string> envelope_payload(ByteView line);
 /// Replaces each envelope in whole lines by its payload. Other lines stay, because a category may have got envelopes
 /// after it had stored them. A payload of several lines is escaped as in a source file, so that it stays one event.
 std::string envelope_payloads(ByteView lines);

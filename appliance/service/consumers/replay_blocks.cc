@@ -6,7 +6,7 @@
 #include "base/base64.h"
 #include "codec/event/original_text.h"
 #include "codec/json/read.h"
-#include "service/consumers/envelope_payloads.h"
+#include "core/envelope/payload.h"
 #include "store/chunk/message_line.h"
 
 namespace ph::consumers {
@@ -14,7 +14,7 @@ namespace {
 
 std::string payload_of_message(const chunk::StoredEvent& stored) {
   if (stored.block->form == chunk::LineForm::envelope)
-    return envelope_payload(stored.line).value_or(std::string(stored.line));
+    return envelope::payload_of(stored.line).value_or(std::string(stored.line));
   std::string buffer;
   if (stored.block->form != chunk::LineForm::json) return std::string(stored.text(buffer));
   const boost::json::object message = parse_object_or_empty(stored.line);
@@ -63,7 +63,7 @@ void ReplayBlocks::add_line(const chunk::StoredEvent& stored, bool envelopes) {
   std::string unwrapped;
   ByteView line = stored.line;
   const bool wrapped = stored.block ? stored.block->form == chunk::LineForm::envelope : envelopes;
-  if (auto payload = wrapped ? envelope_payload(line) : std::nullopt) {
+  if (auto payload = wrapped ? envelope::payload_of(line) : std::nullopt) {
     const bool escaped = event::has_escapes(details.fields) || payload->contains('\n');
     line = unwrapped = escaped ? chunk::with_escapes(*payload) : std::move(*payload);
   }

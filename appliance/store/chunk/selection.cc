@@ -5,6 +5,7 @@
 
 #include "base/mask.h"
 #include "codec/mqtt/text.h"
+#include "core/envelope/payload.h"
 #include "core/filter/secret_search.h"
 
 namespace ph::chunk {
@@ -59,8 +60,11 @@ bool Selector::matches(const StoredEvent& event) {
                             [&](ByteView name) { found = found || mask_matches(selection_.origin, name); });
     if (!found) return false;
   }
+  if (!pattern_) return true;
+  const bool wrapped = !event.block || event.block->form == LineForm::envelope;
+  const auto payload = wrapped ? envelope::payload_of(event.line) : std::nullopt;
   uint64_t scanned = 0;
-  return !pattern_ || pattern_->matches(event.text(buffer_), scanned);
+  return pattern_->matches(payload ? ByteView(*payload) : event.text(buffer_), scanned);
 }
 
 }  // namespace ph::chunk
