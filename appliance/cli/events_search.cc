@@ -98,6 +98,9 @@ int search_events(const EventsReadOptions& o, const std::vector<std::string>& ca
   const auto response = client.ask({.target = std::string(consumers::kSearchPath) + query_text(parameters)},
                                    [&printer](ByteView part) { printer.add(part); });
   if (const auto& error = printer.error()) return report_error(kFailed, *error);
+  if (!response && o.follow)
+    return report_error(kFailed, Error{response.error().code,
+                                       response.error().detail + ". If the node has stopped, continue with --since"});
   if (!response) return report_store_error(o, nullptr, response.error());
   if (response->status < 300) return printer.exit_code();
   report_refusal(o, *response);

@@ -187,14 +187,19 @@ Result<> ChunkReader::read_selected(const CommittedChunks& chunks, const Committ
   PH_ASSIGN(const ChunkRecord stored, times_of(chunk));
   const auto ms = [](WallTime time) { return static_cast<uint64_t>(std::max<int64_t>(to_unix_ms(time), 0)); };
   const Selector& selector = context_.selector();
-  if (!selector.admits_bare_lines() || !selector.may_match(TimeSpan{ms(stored.earliest), ms(stored.latest)})) {
+  const bool wanted =
+      selector.admits_bare_lines() && selector.may_match(TimeSpan{ms(stored.earliest), ms(stored.latest)});
+  if (!wanted && !context_.unfit()) {  // otherwise the chunk itself may be damaged, which only a read shows
     move_to(chunk.end());
     return {};
   }
   LineBatch bare;
   PH_TRY(read_chunk(chunks, chunk, found.wanted, bare));
   to.damaged.insert(to.damaged.end(), bare.damaged.begin(), bare.damaged.end());
-  context_.add_bare(bare.lines, found);
+  if (wanted)
+    context_.add_bare(bare.lines, found);
+  else
+    found.examined += bare.lines.size();
   return {};
 }
 

@@ -39,6 +39,8 @@ class ContextReader {
   /// Adds those of whole lines without a context that match.
   void add_bare(ByteView lines, Found& to);
   const Selector& selector() const { return selector_; }
+  /// Returns true if the context of the latest chunk does not fit it.
+  bool unfit() const { return unfit_; }
 
  private:
   class Pass;
