@@ -39,7 +39,7 @@ std::string command_subscriptions() {
 std::string gateway_routes() {
   const auto route = [](const std::string& name, const std::string& topics) {
     return "[[route]]\nname = \"" + name + "\"\n" + (topics.empty() ? "" : "topics = [" + topics + "]\n") + "to = [\"" +
-           kManagerUpstream + "\"]\norigin = true\n";
+           kManagerUpstream + "\"]\n";
   };
   return "# At each datacenter, `topics` in [[receiver.peer]] must grant these topics.\n" +
          join_texts({route("messages", kMessageTopics), route("sparkplug", R"("spBv1.0/#")"), route("all", "")}, "\n");
