@@ -183,3 +183,24 @@ def test_a_search_of_a_cluster_covers_the_categories_of_all_members(make_cluster
         assert json.loads(next_line(follower))["payload"] == "elsewhere"
         store(b, b"later\n", "new")
         assert json.loads(next_line(follower))["payload"] == "later"
+
+
+def test_a_pattern_matches_the_payload_of_an_envelope(net):
+    far = net.receiver("far", category=[{"match": ["*"], "envelope": True}])
+    edge = shop(net, "shop-1", far)
+    net.start()
+    publish(edge, [("shop/1", b'ERROR say "hi"'), ("shop/1", b"no ERROR")])
+    wait_stored(far, 2)
+    assert [len(found(far, "--match", pattern)) for pattern in ("^ERROR", 'say "hi"', "shop")] == [1, 1, 0]
+
+
+def test_a_search_by_origin_reports_a_damaged_chunk(net, rng):
+    far = net.receiver("far", category=[{"match": ["*"], "compress": "zstd"}])
+    edge = shop(net, "shop-1", far)
+    net.start()
+    publish(edge, [("shop/1", rng.randbytes(100).hex())])
+    wait_stored(far, 1)
+    far.stop()
+    (chunk,) = (path for path in (far.events_dir / "sensors").iterdir() if not path.is_symlink())
+    chunk.write_bytes(chunk.read_bytes()[:-30])
+    assert events(far.start(), "search", "--origin", "shop-1").returncode == 1
