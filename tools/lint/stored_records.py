@@ -17,7 +17,8 @@ ROW = re.compile(r'    \{"(?P<name>\w+)", (?P<place>keys|rows|kFile|kInside)(?:\
                  r'(?P<damaged>\w+), (?P<newer>\w+)(?:, (?P<needs>\w+))?\},')
 PLACES = {"keys": "store", "rows": "tables", "kFile": "file", "kInside": "inside"}
 CALLS = {"fail": "refuse", "skip": "skipping", "remove": "removing"}  # by which an owner applies a policy
-READ_WITH = {"seen_parts": "seen_page", "post_batch_times": "post_batch", "link_frame": "interest"}  # one reader has both
+READ_WITH = {"seen_parts": "seen_page", "post_batch_times": "post_batch", "link_frame": "interest",
+             "spool_chained_cursor": "spool_cursor"}  # one reader has both
 
 VERSION_NUMBER = re.compile(r"^(?:inline )?constexpr (?:u?int\d*_t|char|int) (k\w*(?:Version|Format)) = \d+;", re.M)
 # No formats of stored data: update files, and the protocol between nodes, which both sides agree on.
