@@ -13,7 +13,7 @@
 namespace ph::node {
 namespace {
 
-constexpr uint64_t kTrackedFileBytes = 2560;  // measured with two targets
+constexpr uint64_t kTrackedFileBytes = 3700;  // measured with two targets after a restart, which needs the most
 
 }  // namespace
 
