@@ -42,7 +42,8 @@ std::string gateway_routes() {
            kManagerUpstream + "\"]\n";
   };
   return "# At each datacenter, `topics` in [[receiver.peer]] must grant these topics.\n" +
-         join_texts({route("messages", kMessageTopics), route("sparkplug", R"("spBv1.0/#")"), route("all", "")}, "\n");
+         join_texts({route("messages", kMessageTopics), route("sparkplug", R"("spBv1.0/{node}/#")"), route("all", "")},
+                    "\n");
 }
 
 std::string gateway_grant(const std::string& names, bool commands) {

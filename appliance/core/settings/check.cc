@@ -8,6 +8,7 @@
 #include <map>
 #include <set>
 
+#include "base/fill_template.h"
 #include "base/mask_overlap.h"
 #include "base/name.h"
 #include "codec/event/block.h"
@@ -458,7 +459,10 @@ class Check {  // Large class: one function per table
                    "leave it out; without both the route is the default");
     for (size_t m = 0; m < r.categories.size(); ++m)
       mask(r.categories[m], at.item("categories", m), "route.categories");
-    for (size_t t = 0; t < r.topics.size(); ++t) topic(r.topics[t], at.item("topics", t));
+    for (size_t t = 0; t < r.topics.size(); ++t) {
+      r.topics[t] = fill_template(r.topics[t], {{"{node}", s_.node.name}, {"{site}", s_.node.site}});
+      topic(r.topics[t], at.item("topics", t));
+    }
     targets(r, at);
     category_of(r, at);
     if (r.forward == Forward::subscribed) demand(r, at);

@@ -390,7 +390,9 @@ const Table<Route>& route_table() {
                 "precedence, then the one with the longest text before its first *. Two equal patterns are "
                 "an error.")
               .like("[\"payments_*\"]"),
-          texts("topics", &Route::topics, "MQTT topic filters. A message goes to every route with a matching filter.")
+          texts("topics", &Route::topics,
+                "MQTT topic filters, which can have {node} and {site}. A message goes to every route with a matching "
+                "filter.")
               .like("[\"pos/+/payment\"]"),
           to_key(),
           choice<Route, Ack, Ack>(
