@@ -2,11 +2,19 @@
 
 #include <algorithm>
 #include <memory>
+#include <queue>
 
 namespace ph::broker {
 namespace {
 
 constexpr uint64_t kOtherOrigins = 0;  // no node has this origin
+
+/// Returns the key of the horizon that covers a value: its node, with its path in the place of the run. A node that has
+/// deleted many orders then still takes the older values of a new route. Without a path, it covers all paths.
+uint64_t horizon_key(const session::Message& value) {
+  const uint64_t node = link::node_of_origin(value.stamp.origin);
+  return node == 0 || value.path == 0 ? node : link::origin_of_run(node, value.path / link::kRetainedBuckets);
+}
 
 size_t deletion_cost(const session::Message& deletion) {
   constexpr size_t kIndexBytes = 250;
@@ -30,23 +38,28 @@ void RetainedHistory::replace(ByteView topic, const session::MessagePtr& before,
   kept->properties.clear();
   kept->expiry.reset();
   kept->quota.reset();
-  if (before) kept->deleted_origin = link::node_of_origin(before->stamp.origin);
+  if (before) kept->deleted_origin = horizon_key(*before);
   if (!before && earlier) kept->deleted_origin = earlier->deleted_origin;
   count(*kept, true);
   deletion_bytes_ += deletion_cost(*kept);
-  by_age_.emplace(kept->received, kept->topic);
+  Share& share = shares_[link::node_of_origin(kept->stamp.origin)];
+  share.bytes += deletion_cost(*kept);
+  share.by_age.emplace(kept->received, kept->topic);
   deletions_.set(topic, std::move(kept));
 }
 
 session::MessagePtr RetainedHistory::deletion(ByteView topic) {
-  const session::MessagePtr* const found = by_age_.empty() ? nullptr : deletions_.find(topic);
+  const session::MessagePtr* const found = shares_.empty() ? nullptr : deletions_.find(topic);
   return found ? *found : nullptr;
 }
 
 void RetainedHistory::remove(const session::MessagePtr& deletion) {
   count(*deletion, false);
   deletion_bytes_ -= deletion_cost(*deletion);
-  by_age_.erase({deletion->received, deletion->topic});
+  const auto share = shares_.find(link::node_of_origin(deletion->stamp.origin));
+  share->second.bytes -= deletion_cost(*deletion);
+  share->second.by_age.erase({deletion->received, deletion->topic});
+  if (share->second.by_age.empty()) shares_.erase(share);
   deletions_.erase(deletion->topic);
 }
 
@@ -75,11 +88,12 @@ link::RetainedDigests RetainedHistory::digests(link::RetainedPath path, std::opt
 /// deleted itself, so its own deletions do not count against its own offers.
 bool RetainedHistory::may_be_deleted(const session::Message& value) const {
   const uint64_t node = link::node_of_origin(value.stamp.origin);
-  return std::ranges::any_of(std::initializer_list<uint64_t>{node, kOtherOrigins}, [&](uint64_t origin) {
-    const auto found = horizons_.find(origin);
-    if (found == horizons_.end()) return false;
-    return value.stamp.version <= (value.second_hand ? found->second.any : found->second.by_others);
-  });
+  return std::ranges::any_of(
+      std::initializer_list<uint64_t>{horizon_key(value), node, kOtherOrigins}, [&](uint64_t origin) {
+        const auto found = horizons_.find(origin);
+        if (found == horizons_.end()) return false;
+        return value.stamp.version <= (value.second_hand ? found->second.any : found->second.by_others);
+      });
 }
 
 /// Another site may have a redacted copy of a value, or one under another topic. Only a forgotten value is taken back,
@@ -89,25 +103,43 @@ bool RetainedHistory::is_echo(const session::Message& value) const {
          !(runs_.has_forgotten(value.stamp) && link::has_first_topic(value.stamp, value.topic));
 }
 
+/// One shop retains and deletes many orders. If the oldest deletions of all made room for them, another shop that is
+/// off for a day would keep a value that was deleted meanwhile.
 RetainedHistory::Forgotten RetainedHistory::forget(Instant now) {
   Forgotten out;
-  while (!by_age_.empty()) {
-    const bool due = now - by_age_.begin()->first >= kDeletionAge;
-    if (!due && deletion_bytes_ <= kDeletionBytesMax) break;
-    const session::MessagePtr oldest = deletion(by_age_.begin()->second);
-    remove(oldest);
-    out.topics.push_back(oldest->topic);
-    out.early += due ? 0 : 1;
-    if (oldest->deleted_origin == 0) continue;
-    const bool has_room = horizons_.size() < kHorizonsMax || horizons_.contains(oldest->deleted_origin);
-    const uint64_t origin = has_room ? oldest->deleted_origin : kOtherOrigins;
-    session::DeletionHorizon& horizon = horizons_[origin];
-    horizon.any = std::max(horizon.any, oldest->stamp.version);
-    if (link::node_of_origin(oldest->stamp.origin) != oldest->deleted_origin)
-      horizon.by_others = std::max(horizon.by_others, oldest->stamp.version);
-    out.horizons[origin] = horizon;
+  for (auto share = shares_.begin(); share != shares_.end();) {
+    if (now - share->second.by_age.begin()->first < kDeletionAge) {
+      ++share;
+      continue;
+    }
+    const uint64_t node = share->first;
+    forget_oldest(share->second, out);
+    share = shares_.lower_bound(node);
+  }
+  if (deletion_bytes_ <= kDeletionBytesMax) return out;
+  std::priority_queue<std::pair<size_t, uint64_t>> largest;  // bytes and node
+  for (const auto& [node, share] : shares_) largest.emplace(share.bytes, node);
+  for (; deletion_bytes_ > kDeletionBytesMax; ++out.early) {
+    const uint64_t node = largest.top().second;
+    largest.pop();
+    forget_oldest(shares_.at(node), out);
+    if (const auto rest = shares_.find(node); rest != shares_.end()) largest.emplace(rest->second.bytes, node);
   }
   return out;
+}
+
+void RetainedHistory::forget_oldest(const Share& share, Forgotten& out) {
+  const session::MessagePtr oldest = deletion(share.by_age.begin()->second);
+  remove(oldest);
+  out.topics.push_back(oldest->topic);
+  if (oldest->deleted_origin == 0) return;
+  const bool has_room = horizons_.size() < kHorizonsMax || horizons_.contains(oldest->deleted_origin);
+  const uint64_t key = has_room ? oldest->deleted_origin : kOtherOrigins;
+  session::DeletionHorizon& horizon = horizons_[key];
+  horizon.any = std::max(horizon.any, oldest->stamp.version);
+  if (link::node_of_origin(oldest->stamp.origin) != link::node_of_origin(oldest->deleted_origin))
+    horizon.by_others = std::max(horizon.by_others, oldest->stamp.version);
+  out.horizons[key] = horizon;
 }
 
 }  // namespace ph::broker

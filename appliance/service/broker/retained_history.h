@@ -2,8 +2,8 @@
 // (service/events/docs/retained_state.md): the deletions that have a stamp, the horizons of forgotten ones, the
 // digests of all that came over links, and the runs of all that was published here. The store calls it under its mutex.
 //
-// Bounds: a deletion is forgotten after kDeletionAge, or earlier if all of them exceed kDeletionBytesMax. Beyond
-// kHorizonsMax nodes, the further ones share one horizon.
+// Bounds: a deletion is forgotten after kDeletionAge, or earlier if all of them exceed kDeletionBytesMax; the node
+// that has deleted the most then loses its oldest ones. Beyond kHorizonsMax horizons, the further ones share one.
 #pragma once
 
 #include <cstdint>
@@ -47,7 +47,12 @@ class RetainedHistory {
   void restore(uint64_t origin, session::DeletionHorizon horizon) { horizons_[origin] = horizon; }
 
   /// The present run forgets nothing.
-  void begin_run(uint64_t origin) { runs_.add({UINT64_MAX, origin}); }
+  void begin_run(uint64_t origin) {
+    own_run_ = origin;
+    runs_.add({UINT64_MAX, origin});
+  }
+  uint64_t own_run() const { return own_run_; }
+  uint64_t own_node() const { return link::node_of_origin(own_run_); }
   const link::RetainedRuns& runs() const { return runs_; }
   /// Returns true for an offered value of this node that it must not take back.
   bool is_echo(const session::Message& value) const;
@@ -63,15 +68,23 @@ class RetainedHistory {
     auto operator<=>(const Place&) const = default;
   };
 
+  /// The deletions that one node has published.
+  struct Share {
+    std::set<std::pair<Instant, ByteView>> by_age;  // the topics belong to deletions_
+    size_t bytes = 0;
+  };
+
+  void forget_oldest(const Share& share, Forgotten& out);
   void count(const session::Message& message, bool more);
   void remove(const session::MessagePtr& deletion);
 
   Deletions deletions_;
-  std::set<std::pair<Instant, ByteView>> by_age_;  // the topics belong to deletions_
+  std::map<uint64_t, Share> shares_;  // by node; none is empty
   size_t deletion_bytes_ = 0;
-  std::map<uint64_t, session::DeletionHorizon> horizons_;  // by the node of the deleted values
+  std::map<uint64_t, session::DeletionHorizon> horizons_;  // by the node and the path of the deleted values
   std::map<Place, uint32_t> sums_;                         // none is 0
   link::RetainedRuns runs_;
+  uint64_t own_run_ = 0;
 };
 
 }  // namespace ph::broker
