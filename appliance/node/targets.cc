@@ -156,7 +156,6 @@ void Targets::open_mqtt(const TargetsContext& context) {
           target->sender_of = std::bind_front(&relay::CommandSwitch::sender_of, commands_.get());
           if (context.retained)
             target->retained = {context.retained, std::bind_front(&relay::RetainedExchange::answer, retained_.get()),
-                                std::bind_front(&relay::RetainedExchange::published_offers, retained_.get()),
                                 std::bind_front(&relay::RetainedExchange::published_value, retained_.get())};
           target->set_node_name(node.name);
           outputs_.push_back(std::move(target));

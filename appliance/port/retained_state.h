@@ -3,6 +3,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -23,6 +24,12 @@ class RetainedState {
     virtual bool next(std::vector<Message>& found) = 0;
   };
 
+  /// A value of another site that has lost here, although it seems to be the younger one.
+  struct Beaten {
+    link::BeatenValue value;
+    std::shared_ptr<const std::string> provenance;  // as in Message
+  };
+
   virtual ~RetainedState() = default;
 
   /// Returns false while the data level allows no stamps.
@@ -40,6 +47,16 @@ class RetainedState {
                                         size_t parts) const = 0;
   /// Returns the number of values that comparisons have changed so far.
   virtual uint64_t repairs() const = 0;
+  /// Returns the number of values of this node whose versions were raised so far.
+  virtual uint64_t raises() const = 0;
+  /// Returns a number that increases with each change of a value.
+  virtual uint64_t changes() const = 0;
+  /// Runs `news` soon after a repair or a raise, and when there are beaten values.
+  [[nodiscard]] virtual std::shared_ptr<void> watch(std::function<void()> news) = 0;
+  /// Returns the beaten values that have come by this subscription, or else by routes, and forgets them.
+  virtual std::vector<Beaten> take_beaten(std::optional<link::RetainedPath> subscription) = 0;
+  /// Raises the version of the topic's value if the report is right, and this node is its writer.
+  virtual void raise(ByteView topic, const link::BeatenValue& report, Instant reported) = 0;
   /// Returns the stamp for a value that enters at this node without a client; none unless compares().
   virtual RetainedStamp next_stamp(ByteView topic) = 0;
 };

@@ -13,7 +13,7 @@
 #include <vector>
 
 #include "codec/peer/fields.h"
-#include "core/link/retained_runs.h"
+#include "core/link/retained_digest.h"
 
 namespace ph::link {
 
@@ -48,8 +48,9 @@ struct ChannelOpen {
   // The digests of the retained commands that the gateway has (retained_digest.h). Empty: it cannot compare them.
   std::vector<uint32_t> retained{};
   std::vector<RetainedRuns::Run> runs{};  // of the gateway, so that its forgotten values return
+  std::vector<BeatenValue> beaten{};      // retained commands that have lost at the gateway
   PH_FIELDS(filters, known, choice, passes_on, hops, name, key, node, peer::kMayEnd, last_broker, unserved_ms,
-            reports_outcomes, retained, runs)
+            reports_outcomes, retained, runs, peer::kMayEnd, beaten)
 };
 
 /// A channel that is not served stays open, and is closed when its cause changes. So the gateway need not poll.

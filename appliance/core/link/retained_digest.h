@@ -6,6 +6,7 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <string>
 #include <vector>
 
@@ -70,15 +71,33 @@ struct RetainedParts {
   uint64_t above = 0;       // the receiver has published the lower versions itself, and needs none of them
   PH_FIELDS(origin, digests, above)
 };
+
+/// Tells a writer that its value has lost against one that seems to be older. The writer decides whether to raise it.
+struct BeatenValue {
+  uint64_t version = 0;  // with `origin`: the RetainedStamp of the loser
+  uint64_t origin = 0;
+  uint64_t winner = 0;  // version
+  uint64_t winner_age_ms = 0;
+  bool winner_age_unknown = false;  // it is older than that by a downtime of unknown length
+  PH_FIELDS(version, origin, winner, winner_age_ms, winner_age_unknown)
+
+  RetainedStamp stamp() const { return {version, origin}; }
+};
+using BeatenValues = std::map<RetainedStamp, BeatenValue>;
+inline constexpr size_t kBeatenValuesMax = 4096;      // that a node keeps
+inline constexpr size_t kBeatenValuesPerFrame = 256;  // of about 40 bytes
+
 /// The body of a COMPARE frame, which travels against the direction of the events.
 struct RetainedRequest {
-  /// The marks of nodes (codec/event/passed_nodes.h). With `differing`, those that the summary has passed, of which
-  /// each node removes its own from the end. Otherwise those that this request has passed.
+  /// The marks of nodes (codec/event/passed_nodes.h). With `differing` or `beaten`, those that the summary or the
+  /// values have passed, of which each node removes its own from the end. Otherwise those that this request has passed.
   std::string marks;
   std::string category;
-  /// The digests of the origins whose sums differ. Empty: each sender is asked for a new summary.
+  /// The digests of the origins whose sums differ. If this and `beaten` are empty, each sender is asked for a new
+  /// summary.
   std::vector<RetainedParts> differing;
-  PH_FIELDS(marks, category, differing)
+  std::vector<BeatenValue> beaten;
+  PH_FIELDS(marks, category, differing, peer::kMayEnd, beaten)
 };
 
 }  // namespace ph::link

@@ -89,11 +89,12 @@ struct Message {
   bool from_link = false;  // port::Message::from_link; only in memory
   bool offered = false;    // port::Message::offered; only in memory, like the next
   bool second_hand = false;
+  bool raised = false;  // its version was raised after its PUBLISH; only in memory
   Lifetime lifetime = Lifetime::message;
   bool age_exact = true;        // false: it was published at `received` or earlier
   RetainedStamp stamp{};        // of a retained message or deletion
   uint32_t path = 0;            // port::Message::path
-  uint64_t deleted_origin = 0;  // of a deletion: the node in the stamp of the value that it has removed here
+  uint64_t deleted_origin = 0;  // of a deletion: the node and the path of the value that it has removed here
   std::shared_ptr<const std::string> provenance{};  // port::Message::provenance
   // port::Message::command; null: it is none. It is stored like `ungranted_sender`, and excludes that and `quota`.
   std::shared_ptr<const std::string> command{};
@@ -145,6 +146,8 @@ class MessageTaker {
   virtual ~MessageTaker() = default;
   /// `sequence`: of the entry in a durable queue, the same when it is sent again. Must not call the session.
   virtual void take(const MessagePtr& message, const Copy& copy, uint64_t sequence) = 0;
+  /// The session has dropped a retained message of this topic. Must not call the session.
+  virtual void missed(ByteView topic) = 0;
 };
 
 /// Returns numbers that are never used twice, also after restarts.

@@ -15,6 +15,10 @@ uint16_t packet_id_of(uint64_t sequence) {
   return static_cast<uint16_t>((sequence - 1) % 65535 + 1);
 }
 
+void note_missed(const Output* output, const MessageView& message) {
+  if (message.retain && output && output->taker) output->taker->missed(message.topic);
+}
+
 // In memory of a client that reads too slowly; the rest of its queue is in the store. Durable sessions only.
 constexpr size_t kResidentMessages = 256;
 constexpr size_t kResidentBytes = 256 * 1024;
@@ -169,7 +173,7 @@ void Session::deliver(Outgoing& message, Copy copy, Instant now, bool hold) {
     if (congested()) {
       if (hold) return enqueue(message, copy, now);
       context_->counters.dropped_slow_consumer.add();
-      return;
+      return note_missed(output_, message.view());
     }
     if (fits(message, copy, now)) write(message, copy, now);
     return;
@@ -222,6 +226,7 @@ void Session::enqueue(Outgoing& message, const Copy& copy, Instant now, bool pas
   const MessageView& m = message.view();
   const size_t bytes = m.topic.size() + m.payload.size() + m.properties.size();
   if (!passing && !make_room(bytes, copy.qos, now)) {
+    note_missed(output_, m);
     const Message* const refused = is_gateway_session(owner()) ? message.share().get() : message.command();
     return context_->note_drop(*this, refused, DropReason::session_queue_full);
   }
@@ -348,6 +353,7 @@ void Session::drop_queued(size_t index, SessionDrop why) {
     keeper().touch(*this);
   }
   drop(why, q.qos);
+  if (q.message) note_missed(output_, q.message->view());
   context_->note_drop(*this, q.message.get(), why.reason, q.sent || QueueSweep(*this).doubtful(q));
   mqueue_.erase(index);
   charge();

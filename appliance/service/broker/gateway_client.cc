@@ -15,6 +15,7 @@ namespace {
 
 constexpr Duration kGatewaySessionExpiry = std::chrono::days(30);  // the maximum of `command_expiry`
 constexpr Duration kCommandAgeMax = std::chrono::years(100);
+constexpr Duration kQos0Life = 10s;
 constexpr Duration kOfferAgain = 200ms;
 constexpr ByteView kCommandPath = "posthouse-via";  // user property: a node that has had the command
 constexpr size_t kCommandCost = 256;                // of memory, besides its bytes
@@ -67,7 +68,8 @@ GatewayClient::GatewayClient(Worker& worker, CommandReporter& reporter, port::Co
       request_(std::move(request)),
       slot_(std::move(slot)),
       emit_(std::move(emit)),
-      peer_{.address = request_.address, .accepted = worker.context().loop.now(), .encrypted = true} {
+      peer_{.address = request_.address, .accepted = worker.context().loop.now(), .encrypted = true},
+      offer_timer_(worker.context().loop.make_timer()) {
   *slot_ = this;
   if (!request_.other_broker) return;
   const Duration unserved = std::min<uint64_t>(request_.open.unserved_ms, kGatewaySessionExpiry / 1ms) * 1ms;
@@ -201,6 +203,7 @@ void GatewayClient::subscribed() {
   }
   if (!request_.open.retained.empty()) {
     differences_ = std::make_unique<GatewayRetained>(worker_.retained().indexes(), request_.open);
+    differences_->compare(peer_.accepted);
     // Older values that are on their way from other workers come first.
     worker_.offers().select(
         {request_.open.filters.front().filter},
@@ -254,6 +257,17 @@ void GatewayClient::take(const session::MessagePtr& message, const session::Copy
   });
 }
 
+/// The datacenter loads a price list with QoS 0 faster than the link carries it. The session drops such messages, but a
+/// retained value is a state, which must arrive. So it follows when the channel has room again.
+void GatewayClient::missed(ByteView topic) {
+  if (request_.open.retained.empty() || offered_at_ == Instant::max()) return;  // the first comparison is still to come
+  if (!differences_) {
+    differences_ = std::make_unique<GatewayRetained>(worker_.retained().indexes(), request_.open);
+    offer_timer_->start(kOfferAgain, task(&GatewayClient::offer_differences));
+  }
+  differences_->note_missed(topic);
+}
+
 link::Command GatewayClient::command_of(const session::Message& message, const session::Copy& copy,
                                         Duration life) const {
   link::Command out{
@@ -280,14 +294,14 @@ link::Command GatewayClient::command_of(const session::Message& message, const s
 /// the session: if one is lost, the next comparison finds it.
 void GatewayClient::offer_differences() {
   port::Loop& loop = worker_.context().loop;
-  if (!offer_timer_) offer_timer_ = loop.make_timer();
   offer_timer_->cancel();
   if (differences_->search(loop.now())) return loop.post(task(&GatewayClient::offer_differences));
   const uint64_t own_origin = link::node_of_origin(worker_.retained().indexes().origin);
   while (connection_->client && connection_->client->session->queued() == 0 && awaiting_disk_ == 0 &&
          qos0_bytes_ < link::kChannelWindow) {
     const session::MessagePtr message = differences_->next(loop.now());
-    if (!message) return differences_.reset();
+    if (!message && !differences_->has_missed()) return differences_.reset();
+    if (!message) break;
     const auto queued = retained_.find(fnv1a(message->topic));
     if (queued != retained_.end() && message->stamp && queued->second == message->stamp.version) continue;
     const Duration life = life_of(worker_, *message, true, request_.expiry);
@@ -309,11 +323,12 @@ void GatewayClient::pass_on(link::Command command) {
 }
 
 /// A state has no default expiry. Any other command that has waited through a downtime of unknown length may be of any
-/// age, and has no life left.
+/// age, and has no life left. One with QoS 0 is meant for the moment, like the writes of Sparkplug.
 Duration GatewayClient::life_of(Worker& worker, const session::Message& message, bool retain, Duration expiry) {
   const Duration waited = std::max(worker.context().loop.now() - message.received, Duration());
   if (message.expiry) return message.age_exact ? std::chrono::seconds(*message.expiry) - waited : Duration();
   if (is_state(worker, message, retain)) return kGatewaySessionExpiry;
+  if (message.qos == 0) expiry = std::min(expiry, kQos0Life);
   return message.age_exact ? expiry - waited : Duration();
 }
 
@@ -382,7 +397,7 @@ void GatewayClient::acknowledge(size_t commands) {
     if (sent.qos == 0) qos0_bytes_ -= sent.bytes;
     write_ack(sent);
   }
-  if (offer_timer_ && offer_timer_->pending()) offer_differences();
+  if (offer_timer_->pending()) offer_differences();
   if (!mark_ || qos0_bytes_ > *mark_) return;
   mark_.reset();
   connection_->on_drained(*this);

@@ -67,6 +67,7 @@ class GatewayClient final : public port::Connection, private session::MessageTak
   };
 
   void take(const session::MessagePtr& message, const session::Copy& copy, uint64_t sequence) override;
+  void missed(ByteView topic) override;
   link::Command command_of(const session::Message& message, const session::Copy& copy, Duration life) const;
   void offer_differences();
   bool admit(const session::Message& message, const session::Copy& copy, Duration life);
@@ -97,7 +98,7 @@ class GatewayClient final : public port::Connection, private session::MessageTak
   bool paused_ = false;
   bool flush_posted_ = false;
   std::string fault_;                             // of a filter, or the reason for the end
-  std::unique_ptr<GatewayRetained> differences_;  // null: the comparison has ended, or the gateway makes none
+  std::unique_ptr<GatewayRetained> differences_;  // null: the gateway lacks no value, or does not compare them
   std::unique_ptr<port::Timer> offer_timer_;
   // For a gateway that cannot compare:
   std::vector<std::string> fresh_;         // filters that get their retained messages

@@ -95,7 +95,7 @@ void RetainedStore::note_expiry(const session::MessagePtr& message) {
 }
 
 RetainedStamp RetainedStore::next_stamp(ByteView topic, uint64_t origin, WallTime now) {
-  constexpr int64_t kClockMaxMs = int64_t{1} << 43;  // in the year 2248; links refuse twice its version
+  constexpr auto kClockMaxMs = static_cast<int64_t>(session::kRetainedClockMax / session::kRetainedVersionsPerMs);
   const uint64_t of_clock =
       static_cast<uint64_t>(std::clamp<int64_t>(to_unix_ms(now), 0, kClockMaxMs)) * session::kRetainedVersionsPerMs;
   const std::lock_guard lock(mutex_);
@@ -104,11 +104,55 @@ RetainedStamp RetainedStore::next_stamp(ByteView topic, uint64_t origin, WallTim
   return {last_stamp_, origin};
 }
 
+session::MessagePtr RetainedStore::raised_above(const session::Message& own, uint64_t version) {
+  auto out = std::make_shared<session::Message>(own);
+  last_stamp_ = link::version_above(std::max(last_stamp_, version), own.topic);
+  out->stamp = {last_stamp_, history_.own_run()};
+  out->raised = true;
+  conflicts.note_raised(own.topic);
+  return out;
+}
+
+/// Replaces a value or deletion by one with the same content.
+void RetainedStore::relabel(const session::MessagePtr& present, const session::MessagePtr& successor) {
+  const bool is_value = !present->payload.empty();
+  if (is_value) index_.find(present->topic)->message = successor;
+  history_.replace(present->topic, is_value ? present : nullptr, successor);
+}
+
+session::MessagePtr RetainedStore::raise(ByteView topic, RetainedStamp stamp, const session::DatedVersion& winner) {
+  const std::lock_guard lock(mutex_);
+  const session::MessagePtr present = state_of(topic);
+  if (!present || !session::is_own(*present) || session::stamp_of(*present, history_.own_node()) != stamp ||
+      winner.version > session::kRetainedClockMax || !is_wrongly_beaten(session::dated_version(*present), winner))
+    return nullptr;
+  relabel(present, raised_above(*present, winner.version));
+  return state_of(topic);
+}
+
+/// The higher stamp wins. If a wrong clock is the reason, only the loser's writer may give it a higher one: any other
+/// site could have missed its successor, and two sites could decide differently.
+RetainedStore::Arrival RetainedStore::settle(const session::MessagePtr& message, const session::MessagePtr& present) {
+  const bool higher = session::replaces(*message, *present, history_.own_node());
+  const session::Message& loser = higher ? *present : *message;
+  const session::DatedVersion winner = session::dated_version(higher ? *message : *present);
+  if (message->stamp != present->stamp && is_wrongly_beaten(session::dated_version(loser), winner)) {
+    if (!session::is_own(loser)) {
+      if (loser.stamp) conflicts.note_beaten(loser, winner);
+    } else if (!higher) {
+      return Arrival::newer;  // keep() raises it
+    } else if (winner.version <= session::kRetainedClockMax) {
+      relabel(present, raised_above(*present, winner.version));
+      return message->offered ? Arrival::overruled : Arrival::older;
+    }
+  }
+  return higher ? Arrival::newer : Arrival::older;
+}
+
 RetainedStore::Arrival RetainedStore::examine(const session::MessagePtr& message) {
   const std::lock_guard lock(mutex_);
   const session::MessagePtr present = state_of(message->topic);
-  const bool newer = !present || session::replaces(*message, *present);
-  if (!message->offered) return newer ? Arrival::newer : Arrival::older;
+  if (!message->offered) return present ? settle(message, present) : Arrival::newer;
   if (history_.is_echo(*message)) return Arrival::known;
   if (!present && message->payload.empty()) {
     history_.replace(message->topic, nullptr, session::without_records(message));
@@ -120,7 +164,7 @@ RetainedStore::Arrival RetainedStore::examine(const session::MessagePtr& message
   if (same_stamp && (present->path == message->path || message->path == 0)) return Arrival::known;
   // Subscribers have had this value, so they get nothing. But without its stamp and path, as after a change of the
   // route's name, the digests would differ at each reconnect.
-  if (same_stamp || (same_content && (newer || !present->stamp))) {
+  if (same_stamp || (same_content && (!present->stamp || message->stamp > present->stamp))) {
     auto relabelled = std::make_shared<session::Message>(*present);
     relabelled->stamp = message->stamp;
     relabelled->path = message->path;
@@ -129,15 +173,17 @@ RetainedStore::Arrival RetainedStore::examine(const session::MessagePtr& message
       relabelled->received = message->received;
       relabelled->age_exact = message->age_exact;
     }
-    const bool is_value = !present->payload.empty();
-    if (is_value) index_.find(message->topic)->message = relabelled;
-    history_.replace(message->topic, is_value ? present : nullptr, std::move(relabelled));
+    relabelled->raised = false;
+    relabel(present, relabelled);
     return Arrival::relabelled;
   }
-  if (!newer || (!present && history_.may_be_deleted(*message))) return Arrival::known;
+  if (!present && history_.may_be_deleted(*message)) return Arrival::known;
+  if (const Arrival arrival = present ? settle(message, present) : Arrival::newer; arrival != Arrival::newer)
+    return arrival == Arrival::older ? Arrival::known : arrival;
   // Without room, the value would reach the subscribers again at each comparison, and never stay.
   if (drops_without_room(*message)) return Arrival::known;
   counters_.retained_repaired.add();
+  conflicts.note_change();
   return Arrival::newer;
 }
 

@@ -26,6 +26,7 @@
 #include "core/session/counters.h"
 #include "core/session/message.h"
 #include "core/session/retained_order.h"
+#include "service/broker/retained_conflicts.h"
 #include "service/broker/retained_history.h"
 #include "service/broker/retained_room.h"
 
@@ -77,13 +78,20 @@ class RetainedStore {
   }
   /// Sets a message that enters the broker here, unless the topic has a newer stamp, or there is no room. Returns its
   /// version, which it takes from next_version() under the mutex, so that versions and stamps have the same order;
-  /// 0: it is not retained, and the present value stays.
+  /// 0: it is not retained, and the present value stays. An own message that a wrong clock beats gets a higher stamp.
   template <class NextVersion>
   uint64_t keep(session::Outgoing& message, uint32_t worker, Instant now, NextVersion next_version) {
-    const session::MessagePtr value = session::without_records(message.share());
+    session::MessagePtr value = session::without_records(message.share());
     const std::lock_guard lock(mutex_);
-    if (value->stamp)
-      if (const auto present = state_of(value->topic); present && !session::replaces(*value, *present)) return 0;
+    const session::MessagePtr present = value->stamp ? state_of(value->topic) : nullptr;
+    if (present && !session::replaces(*value, *present, history_.own_node())) {
+      // The present value may have been raised while its successor waited for a route's sync.
+      const bool follows = present->raised && value->received >= present->received;
+      const session::DatedVersion winner = session::dated_version(*present);
+      if (!session::is_own(*value) || !(follows || is_wrongly_beaten(session::dated_version(*value), winner))) return 0;
+      message.reset(raised_above(*message.share(), winner.version));
+      value = session::without_records(message.share());
+    }
     if (drops_without_room(*value)) return 0;
     const uint64_t version = next_version();
     set_locked(value, {version, worker}, now, false);
@@ -94,10 +102,14 @@ class RetainedStore {
   enum class Arrival : uint8_t {
     newer,
     older,
+    overruled,   // an offered value that would have beaten a younger one of this node, which now has a higher stamp
     known,       // an offered value that changes nothing
     relabelled,  // likewise, but the topic now has its stamp and path, and has to be stored again
   };
   Arrival examine(const session::MessagePtr& message);
+  /// Gives the topic's value a stamp above the winner, if it is an own one with this stamp that is wrongly beaten.
+  /// Returns it then, and otherwise null.
+  session::MessagePtr raise(ByteView topic, RetainedStamp stamp, const session::DatedVersion& winner);
   /// Returns the stamp for a value of the topic that is published now. It is above all that this node has seen of it.
   RetainedStamp next_stamp(ByteView topic, uint64_t origin, WallTime now);
   /// Returns the value of the topic, or else its remembered deletion; null: neither.
@@ -201,6 +213,8 @@ class RetainedStore {
     return bytes_;
   }
 
+  RetainedConflicts conflicts;
+
  private:
   struct Tombstone {
     std::string topic;
@@ -213,6 +227,9 @@ class RetainedStore {
   bool drops_without_room(const session::Message& value);
   void count_locked(RetainedRoom::Lack lack, const DroppedMessages& message);
   session::MessagePtr state_of(ByteView topic);
+  Arrival settle(const session::MessagePtr& message, const session::MessagePtr& present);
+  session::MessagePtr raised_above(const session::Message& own, uint64_t version);
+  void relabel(const session::MessagePtr& present, const session::MessagePtr& successor);
   void note_expiry(const session::MessagePtr& message);
   void tombstone(ByteView topic, RetainedVersion version, Instant now) {
     forget_expiry(index_.find(topic));

@@ -3,6 +3,7 @@
 #include <functional>
 #include <utility>
 
+#include "base/guarded.h"
 #include "core/session/retained_order.h"
 #include "service/broker/node_indexes.h"
 #include "service/broker/publish_results.h"
@@ -16,7 +17,7 @@ namespace {
 /// site could not tell whether its own value is newer.
 bool routes_may_offer(const session::Message& message) {
   if (message.provenance) return message.stamp.version != 0;
-  return message.path == 0 && !message.ungranted_sender;
+  return session::is_own(message);
 }
 
 class SearchForRoutes final : public port::RetainedState::Search {
@@ -49,6 +50,18 @@ class SearchForRoutes final : public port::RetainedState::Search {
 
 }  // namespace
 
+RetainedAccess::RetainedAccess(NodeIndexes& indexes, port::Loop& loop) : indexes_(indexes), loop_(loop) {
+  const auto tell = guarded(alive_, [this] {
+    indexes_.retained.conflicts.rearm();
+    watchers_.run();
+  });
+  indexes_.retained.conflicts.on_news([&loop, tell] { loop.post(tell); });
+}
+
+RetainedAccess::~RetainedAccess() {
+  indexes_.retained.conflicts.on_news(nullptr);
+}
+
 bool RetainedAccess::compares() const {
   return indexes_.stamps();
 }
@@ -77,6 +90,22 @@ link::RetainedRuns RetainedAccess::runs() const {
 
 uint64_t RetainedAccess::repairs() const {
   return indexes_.retained_counters.retained_repaired.get();
+}
+
+uint64_t RetainedAccess::raises() const {
+  return indexes_.retained.conflicts.raises();
+}
+
+uint64_t RetainedAccess::changes() const {
+  return indexes_.retained.changes() + indexes_.retained.removals();
+}
+
+std::vector<port::RetainedState::Beaten> RetainedAccess::take_beaten(std::optional<link::RetainedPath> subscription) {
+  return indexes_.retained.conflicts.take_beaten(subscription, loop_.now());
+}
+
+void RetainedAccess::raise(ByteView topic, const link::BeatenValue& report, Instant reported) {
+  indexes_.retained.raise(topic, report.stamp(), winner_of(report, reported));
 }
 
 RetainedStamp RetainedAccess::next_stamp(ByteView topic) {

@@ -145,6 +145,45 @@ TEST_F(RetainedBetweenSites, an_expired_value_keeps_older_ones_out) {
   EXPECT_EQ(sum(), hash_of(expiring));
 }
 
+TEST_F(RetainedBetweenSites, the_deletions_of_a_busy_node_displace_only_its_own) {
+  keep(value("price", "", 1, kHere));
+  now += 1s;
+  const std::string name(1000, 't');
+  for (uint64_t i = 0; i < RetainedHistory::kDeletionBytesMax / name.size(); ++i)
+    keep(value(name + std::to_string(i), "", i));
+  ASSERT_GT(store.forget_deletions(now).early, 0U);
+  EXPECT_NE(store.find_state("price"), nullptr);
+}
+
+TEST_F(RetainedBetweenSites, forgotten_deletions_keep_no_value_of_another_route_out) {
+  keep(value("order", "x", 5));
+  keep(value("order", "", 6, kHere));
+  store.forget_deletions(now + RetainedHistory::kDeletionAge);
+  path = link::RetainedPath::of_route("prices", "{topic}");
+  EXPECT_EQ(offer(value("price", "older", 1)), Arrival::newer);
+}
+
+TEST_F(RetainedBetweenSites, only_its_writer_raises_a_value_that_a_wrong_clock_beats) {
+  constexpr uint64_t kFastClock = 300'000 * session::kRetainedVersionsPerMs;
+  store.history().begin_run(kHere);
+  const auto old_a = value("a", "old", kFastClock);
+  const auto old_b = value("b", "old", kFastClock);
+  now += 1min;
+  keep(value("a", "own", 1, kHere));
+  EXPECT_EQ(offer(old_a), Arrival::overruled);
+  EXPECT_GT(store.find("a")->stamp, old_a->stamp);
+  EXPECT_TRUE(keep(value("a", "stamped before the raise", 2, kHere)));
+  EXPECT_TRUE(store.conflicts.take_beaten(path, now).empty());
+
+  const auto other = value("b", "of a third site", 1, 33);
+  keep(other);
+  EXPECT_EQ(offer(old_b), Arrival::newer);
+  const auto beaten = store.conflicts.take_beaten(path, now);
+  ASSERT_EQ(beaten.size(), 1U);
+  EXPECT_EQ(beaten.front().value.stamp(), other->stamp);
+  EXPECT_EQ(store.raise("b", other->stamp, winner_of(beaten.front().value, now)), nullptr);
+}
+
 TEST_F(RetainedBetweenSites, deletions_have_a_bound) {
   const std::string name(1000, 't');
   for (uint64_t i = 0; i < RetainedHistory::kDeletionBytesMax / name.size(); ++i)

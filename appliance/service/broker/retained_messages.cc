@@ -54,13 +54,13 @@ session::MessagePtr RetainedMessages::stamped(const session::MessagePtr& message
   return copy;
 }
 
-bool RetainedMessages::admit(const std::shared_ptr<session::Message>& message) {
+RetainedStore::Arrival RetainedMessages::admit(const std::shared_ptr<session::Message>& message) {
   using Arrival = RetainedStore::Arrival;
-  if (!message->retain || !message->stamp) return !message->offered;
+  if (!message->retain || !message->stamp) return message->offered ? Arrival::known : Arrival::newer;
   const Arrival arrival = of_topic(message->topic).examine(message);
   if (arrival == Arrival::older) message->retain = false;  // or a subscriber that is a bridge would retain it
   if (arrival == Arrival::relabelled) context_.mail.send_or_handle(kRetainedWriter, HubMessage{message, 1});
-  return arrival == Arrival::newer || arrival == Arrival::older;
+  return arrival;
 }
 
 uint64_t RetainedMessages::keep(session::Outgoing& message) {
@@ -94,6 +94,7 @@ void RetainedMessages::sweep(Instant now) {
   RetainedHistory::Forgotten gone = clients_.forget_deletions(now);
   clients_.sweep(now, [&gone](const std::string& topic) { gone.topics.push_back(topic); });
   for (const std::string& topic : gone.topics) store(topic);
+  for (const std::string& topic : clients_.conflicts.take_raised()) store(topic);
   for (const auto& [origin, horizon] : gone.horizons)
     if (context_.durable)
       context_.durable->put(session::keys::of(session::keys::kHorizon, origin), session::encode(horizon));

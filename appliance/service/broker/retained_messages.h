@@ -38,8 +38,7 @@ class RetainedMessages {
   /// Returns the message, or a copy of it with a stamp.
   session::MessagePtr stamped(const session::MessagePtr& message);
   /// Compares a message of the event plane with the value of its topic, and clears `retain` if that one is newer.
-  /// Returns false for an offered value that no subscriber needs.
-  bool admit(const std::shared_ptr<session::Message>& message);
+  RetainedStore::Arrival admit(const std::shared_ptr<session::Message>& message);
   /// Sets the retained message of the topic, and returns its version; 0: it has no room, or a newer value.
   uint64_t keep(session::Outgoing& message);
   /// Returns whether kRetainedWriter has to call store() after keep().

@@ -140,27 +140,37 @@ void Worker::publish_event(const session::MessagePtr& message, Duration age, Eve
                            port::Task done) {
   auto stamped = std::make_shared<session::Message>(*message);
   stamped->received = context_.loop.now() - age;
-  if (!retained_.admit(stamped)) return done();
+  using Arrival = RetainedStore::Arrival;
+  const Arrival arrival = retained_.admit(stamped);
+  if (arrival == Arrival::known || arrival == Arrival::relabelled) return done();
   if (context_.durable) stamped->number = context_.durable->next();
   // The retained values that a comparison offers to a gateway come through the queue of its commands, too.
   const bool paced = !stamped->from_link || kind == EventKind::from_link;
   auto completion = std::make_shared<PublishCompletion>(std::move(done), paced);
-  const bool kept = links.keep(stamped, kind, completion);
-  const Fanout fanout = router_.route(stamped, nullptr, completion);
-  if (kind != EventKind::local && !kept && !fanout.any_receiver) links.end_without_subscriber(*stamped);
-  const auto release_when_stored = [&](const DurabilityQuorum& quorum) {
-    context_.mail.when_handled(
-        [this, quorum, completion] { acks_.when_durable(quorum, [completion] { completion->release(); }); });
+  // A comparison finds an offered command again after a crash, so the next one need not wait for its sync.
+  const bool waits_for_disk = !stamped->offered || stamped->origin.stream != 0;
+  const auto route = [&](const session::MessagePtr& one) {
+    const Fanout fanout = router_.route(one, nullptr, completion);
+    if (waits_for_disk) completion->hold();
+    context_.mail.when_handled([this, quorum = fanout.quorum, held = waits_for_disk ? completion : nullptr] {
+      acks_.when_durable(quorum, [held] {
+        if (held) held->release();
+      });
+    });
+    return fanout.any_receiver;
   };
+  bool kept = false;
+  if (arrival != Arrival::overruled) {
+    kept = links.keep(stamped, kind, completion);
+    if (!route(stamped) && kind != EventKind::local && !kept) links.end_without_subscriber(*stamped);
+  }
   // The message has lost against the present value of its topic. A subscriber that shows the last message would keep
   // showing the old state, so it gets that value again.
-  if (const auto present =
-          message->retain && !stamped->retain ? present_again(message->topic, context_, retained_) : nullptr) {
+  if (const auto present = arrival == Arrival::newer ? nullptr : present_again(message->topic, context_, retained_)) {
     if (kept) links.keep(as_kept_copy(*present), kind, completion);
-    completion->hold();
-    release_when_stored(router_.route(present, nullptr, completion).quorum);
+    route(present);
   }
-  release_when_stored(fanout.quorum);
+  completion->release();
 }
 
 // --- time

@@ -179,7 +179,6 @@ void MqttTarget::describe_retained(const Piece& piece, port::Message& message) c
 }
 
 void MqttTarget::next_slice() {
-  if (std::ranges::any_of(slice_, &port::Message::offered)) retained.published_offers();
   slice_.clear();
   aged_at_ = loop_.now();
   while (slice_.size() < kSliceMessages && !pieces_.empty()) {

@@ -82,7 +82,6 @@ class MqttTarget final : public Output {
   struct Retained {
     port::RetainedState* state = nullptr;  // null: values that enter here get no stamp
     std::function<void(const event::Block& summary, link::RetainedPath path)> answer = [](const auto&, auto) {};
-    std::function<void()> published_offers = [] {};
     std::function<void(Age)> published_value = [](Age) {};
   };
   Retained retained;

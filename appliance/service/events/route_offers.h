@@ -11,6 +11,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -42,8 +43,12 @@ class RouteOffers {
   const std::string& category() const { return route_.category; }
   /// Sends a new summary soon.
   void compare();
+  /// Does the same if it differs from the last one. A difference that the last comparison has not ended is left alone.
+  void compare_if_changed();
   /// Takes a receiver's answer to a summary.
   void take(const std::vector<link::RetainedParts>& differing);
+  /// Takes a receiver's report, and raises the values for which it is right. RetainedState::watch() tells of that.
+  void take_beaten(const std::vector<link::BeatenValue>& values);
   /// Appends the retained commands that have come from this upstream, if the route leads back to it.
   /// `forgotten_by`: as for RetainedState::search_commands().
   void return_commands(const std::string& upstream, const std::optional<link::RetainedRuns>& forgotten_by);
@@ -64,19 +69,33 @@ class RouteOffers {
     uint64_t newest = 0;                                // version
   };
 
-  /// One search of the route's topics, for a summary, for the wanted values, or for the commands to return.
+  struct Reports {
+    link::BeatenValues values;
+    Instant latest{};
+  };
+  /// Hashes of the parts that answers have shown to differ, each with the digests of both sides.
+  struct Answered {
+    std::set<uint64_t> last;    // summary
+    std::set<uint64_t> before;  // it; empty if their values are to be sent again
+  };
+
+  /// One search of the route's topics, and its purpose.
   struct Pass {
+    enum class For : uint8_t { returned_commands, wanted_values, beaten_values, summary, changed_summary };
+    For purpose = For::summary;
     std::unique_ptr<port::RetainedState::Search> search;  // null: ended
     std::vector<port::Message> found;                     // of the last step, and not handled yet
     Instant found_at{};
-    bool returns = false;
-    Wanted wanted;                        // empty, unless it returns commands: the pass makes a summary
+    Wanted wanted;
+    Reports reports;
     std::map<uint64_t, Covered> covered;  // by origin
   };
 
   void schedule(Duration delay);
   void begin_pass();
   void step();
+  bool is_returning() const { return pass_ && pass_->purpose == Pass::For::returned_commands; }
+  void raise_beaten();
   void summarize();
   void append_summary();
   void append_values();
@@ -93,7 +112,9 @@ class RouteOffers {
   std::optional<Pass> pass_;
   std::map<uint64_t, link::RetainedDigests> digests_;  // of the last summary, by origin
   Wanted wanted_;                                      // since the start of the present pass
-  bool summary_due_ = false;
+  Reports reports_;                                    // likewise
+  Answered answered_;
+  std::optional<Pass::For> summary_due_;
   bool return_due_ = false;
   std::optional<link::RetainedRuns> forgotten_by_;  // of the last return
   std::optional<uint64_t> unsent_;                  // sequence of the last block, until a link has passed it on

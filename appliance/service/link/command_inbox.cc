@@ -54,12 +54,17 @@ void CommandInbox::start() {
     open_after({});
   });
   outcomes_watch_ = queue_.outcomes().watch([this] { send_outcomes(); });
+  if (options_.retained)
+    beaten_ = std::make_unique<BeatenCommands>(*options_.retained, subscription_path(options_), loop_, [this] {
+      if (channel_ && !parked_) open_again();
+    });
   queue_.run(true);
 }
 
 void CommandInbox::finish() {
   watch_.reset();
   outcomes_watch_.reset();
+  beaten_.reset();
   open_timer_->cancel();
   channel_.reset();
   queue_.run(false);
@@ -84,6 +89,7 @@ void CommandInbox::open() {
   link::ChannelOpen request{.known = queue_.filters(), .choice = choice_, .passes_on = options_.passes_on};
   request.retained = retained_digests();
   if (!request.retained.empty()) request.runs = options_.retained->runs().runs;
+  if (beaten_) request.beaten = beaten_->take_report();
   request.last_broker = queue_.broker();
   request.unserved_ms = static_cast<uint64_t>((loop_.now() - served_until_) / 1ms);
   request.reports_outcomes = true;
@@ -163,6 +169,7 @@ void CommandInbox::send_outcomes() {
 
 void CommandInbox::closed(std::string reason) {
   channel_.reset();
+  if (beaten_) beaten_->forget_reports();
   if (state_.served) served_until_ = loop_.now();
   if (std::exchange(parked_, false) || (state_.served && loop_.now() - since_ >= kChannelStable))
     failures_ = 0;

@@ -13,6 +13,7 @@
 #include "core/settings/mqtt_upstream.h"
 #include "port/retained_state.h"
 #include "service/events/output.h"
+#include "service/link/beaten_commands.h"
 #include "service/link/command_queue.h"
 #include "service/link/command_switch.h"
 
@@ -25,7 +26,7 @@ class CommandInbox final : public Output {
     std::string site;
     std::vector<settings::UpstreamSubscription> subscriptions;  // the first match applies
     bool passes_on = false;                                     // as in link::ChannelOpen
-    const port::RetainedState* retained = nullptr;              // null: retained commands are not compared
+    port::RetainedState* retained = nullptr;                    // null: retained commands are not compared
     /// Runs if the broker may lack retained commands: those that its runs have forgotten, or all.
     std::function<void(std::optional<link::RetainedRuns>)> return_commands = [](const auto&) {};
   };
@@ -76,7 +77,8 @@ class CommandInbox final : public Output {
   Instant split_at_{};
   std::shared_ptr<void> watch_;
   std::shared_ptr<void> outcomes_watch_;
-  uint64_t openings_ = 0;  // of channels; each sends the batch of outcomes anew
+  std::unique_ptr<BeatenCommands> beaten_;  // null unless it runs, and retained commands are compared
+  uint64_t openings_ = 0;                   // of channels; each sends the batch of outcomes anew
   const std::unique_ptr<port::Timer> open_timer_ = loop_.make_timer();
 };
 

@@ -17,7 +17,7 @@ constexpr size_t kChannelPiece = 8UL * 1024;
 constexpr size_t kOutletUnsentMax = 64UL << 20;  // of a relay's connection; a channel that would add to it is closed
 
 bool is_valid_open(const link::ChannelOpen& open) {
-  if (open.runs.size() > link::RetainedRuns::kRunsMax) return false;
+  if (open.runs.size() > link::RetainedRuns::kRunsMax || open.beaten.size() > link::kBeatenValuesPerFrame) return false;
   if (!open.retained.empty() &&
       (!link::is_digest_size(open.retained.size()) || open.retained.size() > link::kCommandDigestsMax))
     return false;

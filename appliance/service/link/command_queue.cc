@@ -213,13 +213,15 @@ void CommandQueue::pump() {
 
 /// The link does not tell whether the datacenter's operator has set `command_expiry`, so it counts as a default.
 void CommandQueue::drop(const Entry& entry) {
+  const link::Command& command = entry.command;
+  const DroppedMessages expired{upstream_, 1, command.qos > 0};
   if (!entry.valid)
     book_.drop(stats_, DropReason::command_invalid, {upstream_});
-  else if (entry.command.has_expiry)
-    book_.drop(stats_, DropReason::command_late, {upstream_});
+  else if (command.has_expiry)
+    book_.drop(stats_, DropReason::command_late, expired);
   else
-    book_.drop(stats_, DropReason::command_late_by_default, {upstream_});
-  const link::Command& command = entry.command;
+    book_.drop(stats_, DropReason::command_late_by_default, expired);
+  if (entry.valid && !expired.acknowledged) book_.leave();
   const DropReason late = command.has_expiry ? DropReason::command_late : DropReason::command_late_by_default;
   const ByteView reason = kind_of(entry.valid ? late : DropReason::command_invalid).name;
   log_warn(entry.valid ? "command_expired" : "command_dropped", {{"upstream", upstream_}, {"reason", reason}});

@@ -1,6 +1,7 @@
 #include "service/link/retained_exchange.h"
 
 #include <algorithm>
+#include <map>
 #include <numeric>
 #include <utility>
 
@@ -10,7 +11,8 @@ namespace ph::relay {
 namespace {
 
 constexpr Duration kAskSendersAfter = 1s;  // combines the requests of several connections
-constexpr Duration kOfferRepairsAfter = 500ms;
+constexpr Duration kActOnNewsAfter = 500ms;
+constexpr Duration kCompareChangesEvery = 5min;
 constexpr Duration kLateValuesEndAfter = 1s;
 constexpr size_t kRequestDigestsMax = 4096;  // with one more origin, they still fit into a frame of 64 KiB
 constexpr size_t kMarkSize = event::NodeMark::kSize;
@@ -28,7 +30,28 @@ RetainedExchange::RetainedExchange(Options options, port::Loop& loop)
       loop_(loop),
       late_timer_(loop.make_timer()),
       ask_timer_(loop.make_timer()),
-      repairs_timer_(loop.make_timer()) {}
+      news_timer_(loop.make_timer()),
+      changes_timer_(loop.make_timer()) {
+  if (!options_.state) return;
+  repairs_ = options_.state->repairs() + options_.state->raises();
+  watch_ = options_.state->watch([this] {
+    if (!news_timer_->pending()) news_timer_->start(kActOnNewsAfter, [this] { act_on_news(); });
+  });
+}
+
+void RetainedExchange::add_route(std::unique_ptr<RouteOffers> route) {
+  routes_.push_back(std::move(route));
+  changes_ = options_.state->changes();
+  changes_timer_->start(kCompareChangesEvery, [this] { compare_if_changed(); });
+}
+
+/// A full spool or an overloaded broker can drop a retained message while the link stays open.
+void RetainedExchange::compare_if_changed() {
+  changes_timer_->start(kCompareChangesEvery, [this] { compare_if_changed(); });
+  const uint64_t changes = options_.state->changes();
+  if (std::exchange(changes_, changes) == changes) return;
+  for (const auto& route : routes_) route->compare_if_changed();
+}
 
 void RetainedExchange::compare_routes() {
   for (const auto& route : routes_) route->compare();
@@ -40,6 +63,9 @@ void RetainedExchange::return_commands(const std::string& upstream,
 }
 
 void RetainedExchange::stop() {
+  watch_.reset();
+  news_timer_->cancel();
+  changes_timer_->cancel();
   for (const auto& route : routes_) route->stop();
 }
 
@@ -65,7 +91,7 @@ void RetainedExchange::ask_for_summaries(std::string passed) {
 bool RetainedExchange::take(ByteView body) {
   auto request = peer::unpack<link::RetainedRequest>(body);
   if (!request || request->marks.empty() || request->marks.size() % kMarkSize != 0) return false;
-  if (request->differing.empty()) {
+  if (request->differing.empty() && request->beaten.empty()) {
     if (!lists_mark(request->marks, options_.self.text())) ask_for_summaries(std::move(request->marks));
     return true;
   }
@@ -74,8 +100,10 @@ bool RetainedExchange::take(ByteView body) {
     pass_back(*request);
     return true;
   }
-  for (const auto& route : routes_)
+  for (const auto& route : routes_) {
     if (route->category() == request->category) route->take(request->differing);
+    route->take_beaten(request->beaten);
+  }
   return true;
 }
 
@@ -122,12 +150,25 @@ void RetainedExchange::answer(const event::Block& summary, link::RetainedPath pa
 
 /// Values that changed nothing start no comparison. Otherwise two sites with a lasting difference, such as a value that
 /// one of them has no room for, would offer it to each other for ever.
-void RetainedExchange::published_offers() {
-  if (routes_.empty() || repairs_timer_->pending()) return;
-  repairs_timer_->start(kOfferRepairsAfter, [this] {
-    const uint64_t repairs = options_.state->repairs();
-    if (std::exchange(repairs_, repairs) != repairs) compare_routes();
-  });
+void RetainedExchange::act_on_news() {
+  report_beaten();
+  const uint64_t repairs = options_.state->repairs() + options_.state->raises();
+  if (std::exchange(repairs_, repairs) != repairs) compare_routes();
+}
+
+/// Sends each report back along the way of its value.
+void RetainedExchange::report_beaten() {
+  std::map<std::string, link::RetainedRequest> requests;  // by their marks
+  for (const auto& [value, provenance] : options_.state->take_beaten(std::nullopt)) {
+    event::Block way;
+    if (!event::restore_provenance(*provenance, way) || event::marks_of(way).empty()) continue;
+    link::RetainedRequest& request = requests[std::string(event::marks_of(way))];
+    request.marks = event::marks_of(way);
+    request.beaten.push_back(value);
+    if (request.beaten.size() == link::kBeatenValuesPerFrame) pass_back(std::exchange(request, {}));
+  }
+  for (const auto& [marks, request] : requests)
+    if (!request.beaten.empty()) pass_back(request);
 }
 
 /// A site is restored while one of its values still waits at a relay. The value gets here after the comparison with

@@ -28,7 +28,7 @@ class RetainedExchange {
   RetainedExchange(Options options, port::Loop& loop);
 
   const Options& options() const { return options_; }
-  void add_route(std::unique_ptr<RouteOffers> route) { routes_.push_back(std::move(route)); }
+  void add_route(std::unique_ptr<RouteOffers> route);
   /// Sends the body of a COMPARE frame to one connection of each sender whose mark `selects` accepts.
   std::function<void(const std::string& body, const std::function<bool(ByteView mark)>& selects)> send =
       [](const auto&, const auto&) {};
@@ -44,8 +44,6 @@ class RetainedExchange {
   bool take(ByteView body);
   /// Answers a summary that an {mqtt} target has reached, after it has published all earlier messages.
   void answer(const event::Block& summary, link::RetainedPath path);
-  /// Call when such a target has published offered values. The routes of this node then offer those that were new.
-  void published_offers();
   /// Call when such a target publishes a retained message of another site, or when one of this node has waited for
   /// its far acknowledgement.
   void published_value(Age age);
@@ -55,6 +53,9 @@ class RetainedExchange {
 
  private:
   void ask_for_summaries(std::string passed);
+  void act_on_news();
+  void report_beaten();
+  void compare_if_changed();
   void pass_back(const link::RetainedRequest& request) const;
   bool entered_here(uint64_t origin) const;
 
@@ -62,11 +63,14 @@ class RetainedExchange {
   port::Loop& loop_;
   std::vector<std::unique_ptr<RouteOffers>> routes_;
   std::optional<std::string> asking_;    // the marks of the request that waits for ask_timer_
-  uint64_t repairs_ = 0;                 // RetainedState::repairs() at the last look
+  uint64_t repairs_ = 0;                 // RetainedState::repairs() and raises() at the last look
+  uint64_t changes_ = 0;                 // RetainedState::changes() at the last look
   std::optional<Instant> connected_at_;  // of the last link between this node and its receivers
   const std::unique_ptr<port::Timer> late_timer_;
   const std::unique_ptr<port::Timer> ask_timer_;
-  const std::unique_ptr<port::Timer> repairs_timer_;
+  const std::unique_ptr<port::Timer> news_timer_;
+  const std::unique_ptr<port::Timer> changes_timer_;
+  std::shared_ptr<void> watch_;
 };
 
 }  // namespace ph::relay
