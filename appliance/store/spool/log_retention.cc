@@ -70,7 +70,13 @@ void LogRetention::apply() {
 SpareStats LogRetention::spare() const {
   if (!has_spare()) return {.spare_freed_records = freed_};
   const uint64_t first = log_.first_sequence();
-  return {spare_end_ - first, log_.bytes_from(first) - log_.bytes_from(spare_end_), freed_};
+  // The older records of a large segment were given up, and its last few became copies later. These few keep the whole
+  // file, unless needed records do so too. If only their own size counted, they would stay beyond any budget.
+  const uint64_t end = log_.durable_end();
+  const bool keep_segment = spare_end_ == end || log_.bytes_in(first, spare_end_ + 1) > log_.bytes_in(first, first + 1);
+  const uint64_t from_first = log_.bytes_from(first);
+  const uint64_t kept = keep_segment ? std::max(log_.bytes_in(first, end), from_first) : from_first;
+  return {spare_end_ - first, kept - log_.bytes_from(spare_end_), freed_};
 }
 
 void LogRetention::free_spare() {
