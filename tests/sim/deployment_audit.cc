@@ -146,6 +146,7 @@ void AuditCheck::judge_complete(const Flow& flow, const tally::Row& row) {
     for (size_t n = 0; n < acknowledged_.size(); ++n) {
       const LedgerEvent& event = ledger.events()[n];
       if (event.noise || ledger.origin_of(event) != flow.origin || name_of(event.input) != flow.category) continue;
+      absent_of_host.try_emplace(event.host);
       if (origin_ms(event) <= row.closed_ms) continue;  // the verdict is about the time after a closed period
       if (arrived.contains(n)) reported += arrived.at(n) - 1;
       const bool forgotten = event.excuses.contains(d) && event.excuses.at(d).contains(Excuse::origin_disk);

@@ -178,6 +178,10 @@ TEST(Deployments, seeds_with_sites_that_once_failed) {
       24008638,  // the same with a cloned receiver
       22007529,  // the first watermark of a clone follows a surplus of its original
       23008815,  // a relay is lost with retained values, while the link to the other one stays open
+      25000214,  // with wrong clocks, two sites measure the ages of two retained values differently
+      25001211,  // the same
+      23001661,  // the same
+      12000201,  // the same
   };
   std::map<std::string, uint64_t> totals;
   for (const uint64_t seed : kSeeds)
@@ -206,6 +210,8 @@ TEST(Deployments, seeds_of_the_sample_that_once_failed) {
       64000300,  // the events of a clone take the place of those that a relay has dropped
       64000436,  // the tally of one upstream does not vouch for the arrivals of another one
       64001577,  // a denied category is parked in a moved queue, and the server accepts it again
+      65001496,  // a relay drops events that their restored origin has forgotten
+      65001640,  // the period of an origin is closed, and its clone has another clock
   };
   std::map<std::string, uint64_t> totals;
   for (const uint64_t seed : kSeeds)

@@ -367,6 +367,14 @@ class Comparison {
     add_drops(row_, step.hop->name, drops, rest);
   }
 
+  /// A restored origin counts 34 events, although it has sent 41, and a later relay has dropped 16 of them. If the
+  /// origin's count limited the drops, seven events would be gone without a trace. The first relay still knows them.
+  uint64_t passed_on_most() const {
+    uint64_t most = 0;
+    for (const Coverage::Step& step : coverage_.steps) most = std::max(most, step.hop->sent);
+    return most;
+  }
+
   void fill_numbers() {
     row_.flow = latest_.flow();
     row_.origin = latest_.hops.front().name;
@@ -379,6 +387,9 @@ class Comparison {
     row_.resolved = std::min(finding_.missing, finding_.resolved);
     row_.missing = finding_.missing - row_.resolved;
     uint64_t rest = excess(*row_.taken + row_.surplus, stored_ + finding_.missing);
+    const uint64_t forgotten = excess(std::min(dropped_, excess(passed_on_most(), stored_ + finding_.missing)), rest);
+    *row_.taken += forgotten;
+    rest += forgotten;
     for (const Coverage::Step& step : coverage_.steps) add_drops_of(step, rest);
     for (const Coverage::Step& step : coverage_.steps) {
       const uint64_t queued = take_from(rest, step.gone ? 0 : step.hop->queued);
