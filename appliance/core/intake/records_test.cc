@@ -121,7 +121,8 @@ TEST(msgpack_lines, a_bad_entry_costs_only_itself) {
   for (const char* hex : {"9292 d7000000000500000007 80 819003", "9292 d7000000000500000007 80 81a16bc1",
                           "9292 d7000000000500000007 80 81a16bd9ff", "9292 d7000000000500000007 c1", "07"}) {
     BadRecords bad;
-    EXPECT_EQ(msgpack_lines(good + packed(hex) + good + good, {1000, 10'000}, bad).value().count, 3U) << hex;
+    const std::string body = std::string(good).append(packed(hex)).append(good).append(good);
+    EXPECT_EQ(msgpack_lines(body, {1000, 10'000}, bad).value().count, 3U) << hex;
     EXPECT_EQ(bad.lines, R"({"base64":")" + security::base64_encode(packed(hex)) + "\"}\n");
   }
 }

@@ -84,7 +84,7 @@ class SenderCore final : public Sender {
   void durable(SourceIndex source, StreamId stream, ReceiverIndex receiver, Instant now) override;
   void counted(SourceIndex source, StreamId stream, Instant now) override;
   bool still_parked(StreamId stream, uint64_t from) override {
-    if (SenderQueue* s = state_.find(stream); s && s->recalled) schedule_.activate(*s);
+    if (SenderQueue* s = state_.find(stream); s && s->by_source.recalled) schedule_.activate(*s);
     return parking_.check_parked(stream, from);
   }
   void taken_back(StreamId stream, uint64_t from, Instant now) override;

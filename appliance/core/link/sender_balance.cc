@@ -51,7 +51,7 @@ void SenderDispatch::pump() {
     const uint64_t weights = flow_.working_weight();
     SenderQueue* s = schedule_.turns().next([&](ReceiverIndex r) { return flow_.has_room(state_.peers[r], weights); });
     if (!s) break;
-    if (s->pending.empty() || s->counting || s->recalled || waits_for_resume(*s)) {
+    if (s->pending.empty() || s->counting || s->by_source.recalled || waits_for_resume(*s)) {
       schedule_.count_waiting(*s, false);
       continue;
     }

@@ -28,7 +28,8 @@ void SenderParking::forget_holds(SenderQueue& s) {
 }
 
 void SenderParking::look_at_parking(SenderQueue& s) {
-  if ((s.holders == 0 && s.parked == 0 && !s.parked_from && !s.taken_back) || std::exchange(s.parking, true)) return;
+  if ((s.holders == 0 && s.parked == 0 && !s.parked_from && !s.by_source.taken_back) || std::exchange(s.parking, true))
+    return;
   changed_.push_back(s.id);
 }
 
@@ -38,9 +39,9 @@ void SenderParking::look_at_all_parking() {
 
 void SenderParking::recall(SourceIndex source) {
   for (auto& [id, s] : state_.streams) {
-    if (s.source != source || s.pending.empty() || s.parked_from || s.taken_back) continue;
+    if (s.source != source || s.pending.empty() || s.parked_from || s.by_source.taken_back) continue;
     park(s);
-    s.recalled = s.parked_from.has_value();
+    s.by_source.recalled = s.parked_from.has_value();
   }
 }
 
@@ -56,14 +57,14 @@ void SenderParking::count_parked() {
     s->parked = parked;
     if (held)
       park(*s);
-    else if (!s->recalled && (s->parked_from || s->taken_back))
+    else if (!s->by_source.recalled && (s->parked_from || s->by_source.taken_back))
       release(*s);
   }
 }
 
 bool SenderParking::check_parked(StreamId stream, uint64_t from) {
   SenderQueue* s = state_.find(stream);
-  if (s && std::exchange(s->recalled, false)) look_at_parking(*s);
+  if (s && std::exchange(s->by_source.recalled, false)) look_at_parking(*s);
   if (!s || s->parked_from != from) return false;  // released in the meantime, or offered with another beginning
   const auto begin = s->batches.lower_bound(from);
   const bool at_batch = begin == s->batches.end() ? s->next == from : begin->first == from;
@@ -105,7 +106,7 @@ void SenderParking::park(SenderQueue& s) {
 
 void SenderParking::release(SenderQueue& s) {
   s.parked_from.reset();
-  if (std::exchange(s.taken_back, false)) state_.effects.emplace_back(effect::Released{s.source, s.id});
+  if (std::exchange(s.by_source.taken_back, false)) state_.effects.emplace_back(effect::Released{s.source, s.id});
 }
 
 }  // namespace ph::link

@@ -170,10 +170,12 @@ struct SenderQueue {  // Large class: the record of a stream
   bool dirty = false;                    // waits for SenderWindow::advance_changed()
   bool closing = false;
   bool stretched = false;               // counted in its source's `stretched`
-  bool taken_back = false;              // its source waits for Released
   std::optional<uint64_t> parked_from;  // as reported to the source
-  bool recalled = false;                // sends nothing until its source has been offered to take it back
-  bool parking = false;                 // waits for SenderParking::count_parked()
+  struct {
+    bool recalled = false;    // sends nothing until its source has been offered to take it back
+    bool taken_back = false;  // its source waits for Released
+  } by_source;
+  bool parking = false;  // waits for SenderParking::count_parked()
   Turns::Place turn{*this};
   bool stretches() const { return batches.size() >= kSpanMax; }
 };

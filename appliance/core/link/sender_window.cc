@@ -302,7 +302,7 @@ void SenderWindow::join_acknowledged(SenderQueue& s) {
 void SenderWindow::take_back(StreamId stream, uint64_t from) {
   SenderQueue* s = state_.find(stream);
   PH_ASSERT(s && s->parked_from == from, "what is taken back was asked for");
-  s->taken_back = true;
+  s->by_source.taken_back = true;
   for (auto it = s->batches.lower_bound(from); it != s->batches.end(); it = s->batches.erase(it)) {
     OutboundBatch& b = it->second;
     PH_ASSERT(b.pending && b.maybe.empty(), "what is taken back is nowhere");

@@ -3,9 +3,10 @@
 #include <gtest/gtest.h>
 
 #include <cstdint>
-#include <random>
 #include <string>
 #include <vector>
+
+#include "base/random.h"
 
 namespace ph::session {
 namespace {
@@ -24,16 +25,16 @@ bool is_beaten(const Message& loser, const Message& winner) {
 }
 
 /// Returns the message as another site has it: there, only its stamp and its content are the same.
-Message seen_elsewhere(Message message, std::mt19937_64& random) {
-  message.received = Instant() + 500ms * static_cast<int>(random() % 12);
-  message.age_exact = random() % 2 == 0;
-  message.from_link = random() % 2 == 0;
-  message.path = static_cast<uint32_t>(random() % 2);
+Message seen_elsewhere(Message message, Random& random) {
+  message.received = Instant() + 500ms * static_cast<int>(random.below(12));
+  message.age_exact = random.below(2) == 0;
+  message.from_link = random.below(2) == 0;
+  message.path = static_cast<uint32_t>(random.below(2));
   return message;
 }
 
 TEST(RetainedOrder, is_a_total_order_that_is_the_same_at_each_site) {
-  std::mt19937_64 random(static_cast<uint64_t>(testing::UnitTest::GetInstance()->random_seed()));
+  Random random(1);
   std::vector<Message> values;
   for (int clock = 0; clock < 12; ++clock)
     for (const uint64_t origin : {uint64_t{1}, uint64_t{2}, kHere})

@@ -73,7 +73,8 @@ void write_data(std::string& out, const envelope::Context& context, size_t size_
       if (c == '"' || c == '\\' || c == ']') out.push_back('\\');
       out.push_back(byte < ' ' || (byte > '~' && !valid) ? '_' : c);
     }
-    if ((out += '"').size() >= size_max) out.resize(before);
+    out.push_back('"');
+    if (out.size() >= size_max) out.resize(before);
   });
   out.push_back(']');
 }

@@ -156,7 +156,7 @@ void LogQueue::hand_out(const Record& r, std::string& packed, uint64_t& events) 
   if (!r.damaged) events += r.events;
   handed_out_ = r.sequence + 1;
   handed_events_ = r.events_before + r.events;
-  const uint32_t chain = options_.chains() ? chain_after(handed_chain(), r) : 0;
+  const uint32_t chain = options_.chains() ? chain_after(out_.empty() ? entry_.chain : out_.back().chain, r) : 0;
   out_.push_back({handed_out_, handed_events_, r.events, r.end_byte, r.accepted_at, disposition_of(r), 0, 0, chain});
   if (options_.book && disposition_of(r) == Disposition::released) options_.book->source.exact = false;
   if (r.events > 0) return;
@@ -175,7 +175,7 @@ void LogQueue::hand_out_gap(std::string_view reason, const Out& out, std::string
   pack(packed, out.last - handed_out_, event::encode(block));
   handed_out_ = out.last;
   handed_events_ = out.events_after;
-  const uint32_t chain = handed_chain();
+  const uint32_t chain = out_.empty() ? entry_.chain : out_.back().chain;
   out_.emplace_back(out).chain = chain;
 }
 

@@ -148,7 +148,6 @@ class LogQueue {
   Pulled next_in_order(StreamId stream, size_t bytes_max, bool local);
   void hand_out(const Record& record, std::string& packed, uint64_t& events);
   void hand_out_gap(std::string_view reason, const Out& out, std::string& packed);
-  uint32_t handed_chain() const { return out_.empty() ? entry_.chain : out_.back().chain; }
   bool pass_unreadable();
   const Record* peek(uint64_t position) const;
   uint64_t behind_gaps(uint64_t position) const;

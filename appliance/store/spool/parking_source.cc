@@ -43,7 +43,7 @@ std::vector<port::OpenStream> ParkingSource::open_streams() {
 port::Pulled ParkingSource::next(size_t bytes_max) {
   const auto next_of_main = [this](size_t bytes) -> port::Pulled {
     if (order.waits() || queues_.congested() || catching_up_->pending()) return port::NotReady{};
-    check_drained();
+    order.advanced(main());
     return main().next(bytes);
   };
   parked_turn_ = !parked_turn_;
@@ -55,10 +55,6 @@ port::Pulled ParkingSource::next(size_t bytes_max) {
 }
 
 /// Events that are only handed out may still be repeated, after those of the later queue.
-void ParkingSource::check_drained() {
-  if (order.precedes()) order.advanced(main().counters().queued == 0);
-}
-
 port::Pulled ParkingSource::next_parked(size_t bytes_max) {
   auto& all = queues_.all();
   bool waits = false;
@@ -85,10 +81,10 @@ void ParkingSource::advanced(StreamId stream, uint64_t settled, uint64_t events,
   const auto* const queue = queues_.of_stream(stream);
   if (!queue) {
     queues_.advance_main(stream, settled, 0);
-    return check_drained();
+    return order.advanced(main());
   }
   of(stream).advanced(stream, settled, events, 0);
-  check_drained();
+  order.advanced(main());
   const Instant now = queues_.context().loop.now();
   if (queue->empty()) {
     catching_up_->start(kCatchUpFor, [this] { queues_.wake_output(); });

@@ -28,7 +28,7 @@ class ParkingSource final : public port::EventSource {
   void persist_now(port::Task durable) override { queues_.persist(std::move(durable), false); }
   port::WriteBatch advance_entries(StreamId stream, uint64_t settled, uint64_t events) override {
     port::WriteBatch entries = of(stream).advance_entries(stream, settled, events);
-    check_drained();
+    order.advanced(main());
     return entries;
   }
   bool syncs_before_release() const override { return true; }
@@ -80,7 +80,6 @@ class ParkingSource final : public port::EventSource {
  private:
   ParkingSource(LogSourceOptions options, ParkingContext context);
   LogSource& of(StreamId stream);
-  void check_drained();
   port::Pulled next_parked(size_t bytes_max);
 
   const std::function<uint64_t(uint64_t)> first_awaited_;

@@ -26,10 +26,10 @@ class QueueOrder {
     later_ = &later;
     later.earlier_.push_back(this);
   }
-  bool precedes() const { return later_ != nullptr; }
-  /// Requires precedes(). `drained`: the target has acknowledged all events that are not parked.
-  void advanced(bool drained) {
-    drained_ = drained_ || drained;
+  /// Call when the cursor has moved. `unparked` has the events of this queue that are not parked.
+  void advanced(const port::EventSource& unparked) {
+    if (!later_) return;
+    drained_ = drained_ || unparked.counters().queued == 0;
     if (drained_) later_->wake_();
   }
 
