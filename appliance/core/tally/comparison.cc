@@ -369,10 +369,11 @@ class Comparison {
 
   /// A restored origin counts 34 events, although it has sent 41, and a later relay has dropped 16 of them. If the
   /// origin's count limited the drops, seven events would be gone without a trace. The first relay still knows them.
-  uint64_t passed_on_most() const {
-    uint64_t most = 0;
-    for (const Coverage::Step& step : coverage_.steps) most = std::max(most, step.hop->sent);
-    return most;
+  uint64_t dropped_and_forgotten() const {
+    uint64_t passed_on = 0;
+    for (const Coverage::Step& step : coverage_.steps) passed_on = std::max(passed_on, step.hop->sent);
+    const uint64_t known = std::min(passed_on, stored_ + finding_.missing + dropped_);
+    return std::min(dropped_, excess(known, latest_.hops.front().sent + row_.surplus));
   }
 
   void fill_numbers() {
@@ -386,10 +387,8 @@ class Comparison {
     row_.surplus = finding_.surplus + doubt_.surplus;
     row_.resolved = std::min(finding_.missing, finding_.resolved);
     row_.missing = finding_.missing - row_.resolved;
+    *row_.taken += dropped_and_forgotten();
     uint64_t rest = excess(*row_.taken + row_.surplus, stored_ + finding_.missing);
-    const uint64_t forgotten = excess(std::min(dropped_, excess(passed_on_most(), stored_ + finding_.missing)), rest);
-    *row_.taken += forgotten;
-    rest += forgotten;
     for (const Coverage::Step& step : coverage_.steps) add_drops_of(step, rest);
     for (const Coverage::Step& step : coverage_.steps) {
       const uint64_t queued = take_from(rest, step.gone ? 0 : step.hop->queued);
