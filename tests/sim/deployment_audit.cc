@@ -261,9 +261,12 @@ std::vector<std::string> AuditCheck::faults(std::map<std::string, uint64_t>& tot
         counts.offered_again + (unrecorded ? tally::excess(row.taken.value_or(0), counts.produced) : 0);
     const uint64_t destroyed =
         plan.accident == Accident::none ? 0 : absent - excused(counts, Excuse::filter) + repeated;
-    // A second path can bring a copy of an event that was rightly missed.
-    const bool may_recover =
-        plan.accident != Accident::none && count_paths(plan, {groups_.at(flow.origin)}, flow.destination) > 1;
+    // A second path can bring a copy of an event that was rightly missed. So can a sender's spare copies, if a restore
+    // has taken the event out of the files of the destination itself.
+    const bool restored_here = (plan.accident == Accident::rollback || plan.accident == Accident::rollback_data) &&
+                               plan.hosts[plan.victim].group == flow.destination;
+    const bool may_recover = restored_here || (plan.accident != Accident::none &&
+                                               count_paths(plan, {groups_.at(flow.origin)}, flow.destination) > 1);
     const uint64_t alarmed =
         std::max(row.missing, !may_recover && missing_most_.contains(flow) ? missing_most_.at(flow) : 0);
     const uint64_t maybe_taken = counts.produced - counts.acknowledged;
