@@ -71,8 +71,8 @@ TEST(syslog_lines, details_have_no_masked_text) {
     return out;
   };
   EXPECT_EQ(details("x"), "1 host=10.0.0.1 program=app severity=err peer=::1");
-  EXPECT_EQ(details(R"(Z (?P<secret>\d+))"), "1 program=app severity=err peer=::1");
-  EXPECT_EQ(details(R"re("(time|program|severity)":"(?P<secret>[^"]*)")re"), "0 host=10.0.0.1 peer=::1");
+  EXPECT_EQ(details(R"(Z (?P<secret>\d+))"), "1 host=***.0.0.1 program=app severity=err peer=::1");
+  EXPECT_EQ(details(R"re("(time|program|severity)":"(?P<secret>[^"]*)")re"), "0 host=10.0.0.1 program=*** peer=::1");
 }
 
 TEST(syslog_lines, no_cut_of_a_long_message_reveals_a_secret) {
