@@ -46,8 +46,10 @@ port::Content compare_record(SegmentLog& log, uint64_t end, uint32_t fingerprint
   const uint32_t their_chain = fingerprint ^ fingerprint_of((*record)->block.view(), (*record)->events_before, 0);
   if ((their_chain & ~kChainBits) != 0) return port::Content::different;
   const auto own = from && their_chain != 0 ? chain_until(log, *from, end) : std::nullopt;
-  // Equal records need no answer: only the positions of this run prove that a clone has not sent them.
-  return own && (*own & kChainBits) != their_chain ? port::Content::different : port::Content::unknown;
+  // An equal record alone proves nothing about the earlier ones. An equal chain does: a node that is killed just after
+  // a receiver's first answer may have sent more than it has noted (unconfirmed_ends.h), and was not restored.
+  if (!own) return port::Content::unknown;
+  return (*own & kChainBits) == their_chain ? port::Content::same : port::Content::different;
 }
 
 uint64_t events_before(SegmentLog& log, uint64_t position) {
