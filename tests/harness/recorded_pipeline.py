@@ -32,12 +32,13 @@ def text_of(event):
     return event["payload"][member] if member else event["payload"]
 
 
-def check_stored(far, steps):
+def check_stored(far, steps, addressed=()):
     """Checks that a receiver has exactly the events of these steps, with their origin."""
     for category in CATEGORIES:
         events = [json.loads(line) for line in wait_lines(far, category, len(steps), 60)]
         assert [text_of(event) for event in events] == masked(steps), (category, events)
-        assert {(event["node"], event.get("file")) for event in events} == {("edge", None if category in INPUTS else str(LOG))}
+        files = [None, "peer:127.0.0.1"] if category in addressed else [None if category in INPUTS else str(LOG)]
+        assert {(event["node"], event.get("file")) for event in events} == {("edge", file) for file in files}
 
 
 def append_log(*texts):
@@ -135,7 +136,7 @@ def add(net, program, source, folder):
         previous.pack(folder / "pipeline.tar.xz", net.folder, [far.data, relay.data, edge.data, far.events_dir, LOG.parent])
 
 
-def check(net, program, folder):
+def check(net, program, folder, addressed=()):
     """The edge starts without filters, so only the stored conversion can mask the lines that were in flight."""
     facts = json.loads((folder / "pipeline.json").read_text())
     steps = range(facts.get("steps", len(STEPS)))
@@ -145,7 +146,7 @@ def check(net, program, folder):
         assert all(pipeline.post(step) for step in steps)
         wait_total(edge, "delivered", len(CATEGORIES) * len(steps))
         relay.wait_idle()
-        check_stored(far, steps)
+        check_stored(far, steps, addressed)
         assert edge.route("all")["dropped_filter"] == 2 * len(steps)
         assert edge.route("all")["duplicate"] == 0, "the agent has continued at its cursor"
         append_log("DEBUG")

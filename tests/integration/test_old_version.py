@@ -65,7 +65,8 @@ def test_a_rollback_loses_no_event_of_inputs_and_log_trees(program, old, tmp_pat
     with previous.neutral_net(program, tmp_path / "new") as net:
         recorded_pipeline.add(net, net.program, previous.LAST.recordings, tmp_path)
     with previous.neutral_net(program, tmp_path / "old") as net:
-        recorded_pipeline.check(net, old, tmp_path)
+        # 0.4.0 shows the sender's address of an event that waited at the rollback as its file (CHANGELOG.md).
+        recorded_pipeline.check(net, old, tmp_path, addressed=["http", "otlp"])
 
 
 @pytest.mark.parametrize("ack_before", ["local", "far"])
