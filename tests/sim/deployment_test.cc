@@ -212,6 +212,8 @@ TEST(Deployments, seeds_of_the_sample_that_once_failed) {
       64001577,  // a denied category is parked in a moved queue, and the server accepts it again
       65001496,  // a relay drops events that their restored origin has forgotten
       65001640,  // the period of an origin is closed, and its clone has another clock
+      67001218,  // a compressed rotation is deleted just before a reload, while its lines wait
+      67001583,  // the same before a restart
   };
   std::map<std::string, uint64_t> totals;
   for (const uint64_t seed : kSeeds)

@@ -80,10 +80,10 @@ void Scanner::check_absent(const std::set<std::string>& resting) {
         continue;
       }
     }
-    if (awaits_volume(parts_, *g, now - g->seen.absent_since)) {
-      read_copy_instead(parts_, *g);
-      continue;
-    }
+    // A rotation was deleted just before a start, and its lines wait in its copy. It takes seconds to be sure that the
+    // file is gone, in which the younger files of its log would overtake these lines.
+    read_copy_instead(parts_, *g);
+    if (awaits_volume(parts_, *g, now - g->seen.absent_since)) continue;
     soon = true;
     if (g->seen.absences < 2 || now - g->seen.absent_since < parts_.options.delete_grace) continue;
     // A tailed file that was moved out of sight is read to its end.
