@@ -4,7 +4,7 @@
 #include <set>
 #include <span>
 
-#include "base/mask.h"
+#include "base/mask_overlap.h"
 #include "core/agent/tree_rule.h"
 #include "core/settings/paths.h"
 
@@ -30,19 +30,11 @@ void check_tree_path(std::string& path, const Settings& settings, Place place, D
                        "the agent would send the node's own files");
 }
 
-/// Returns true if a name can match both patterns, as far as their beginnings and ends show.
-bool masks_overlap(std::string_view a, std::string_view b) {
-  if (!a.contains('*')) return mask_matches(b, a);
-  if (!b.contains('*')) return mask_matches(a, b);
-  const size_t head = std::min(a.find('*'), b.find('*'));
-  const size_t tail = std::min(a.size() - a.rfind('*'), b.size() - b.rfind('*')) - 1;
-  return a.substr(0, head) == b.substr(0, head) && a.ends_with(b.substr(b.size() - tail));
-}
-
 /// Returns true if {dir} should keep the files of two trees apart, but is the same for both.
 bool categories_collide(const Tree& a, const Tree& b) {
   const auto overlaps = [&](const std::string& mask) {
-    return std::ranges::any_of(b.include, [&](const std::string& other) { return masks_overlap(mask, other); });
+    return std::ranges::any_of(b.include,
+                               [&](const std::string& other) { return mask_overlap(mask, other).has_value(); });
   };
   return a.dir != b.dir && a.dir.contains('/') && b.dir.ends_with(a.dir.substr(a.dir.rfind('/'))) &&
          a.category == b.category && a.category.contains("{dir}") && a.path_regex == b.path_regex &&

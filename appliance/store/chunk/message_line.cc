@@ -5,6 +5,7 @@
 #include "base/base64.h"
 #include "base/json_text.h"
 #include "base/utf8.h"
+#include "core/agent/multiline.h"
 #include "core/envelope/envelope.h"
 #include "store/chunk/line_part.h"
 
@@ -21,10 +22,7 @@ const Slice& newline() {
 std::string with_escapes(ByteView text) {
   std::string out;
   out.reserve(text.size() + text.size() / 8);
-  for (const char c : text) {
-    if (c == '\\' || c == '\n') out.push_back('\\');
-    out.push_back(c == '\n' ? 'n' : c);
-  }
+  agent::append_escaped(out, text);
   return out;
 }
 
