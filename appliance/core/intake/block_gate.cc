@@ -140,14 +140,13 @@ std::string masked_source(const Filter& filter, ByteView source) {
                                masked("client_id", parts.client_id)});
 }
 
-bool mask_context(const Filter& filter, event::Block& message) {
+void mask_context(const Filter& filter, event::Block& message) {
   message.properties = masked_properties(filter, message.properties);
   message.file = masked_source(filter, message.file);
   auto topic = filter.mask(message.topic).masked;
-  if (!topic || *topic == message.topic) return false;
+  if (!topic || *topic == message.topic) return;
   message.topic = valid_topic(std::move(*topic));
   message.stamp = {};
-  return true;
 }
 
 std::unique_ptr<BlockGate> BlockGate::make(std::vector<filter::Rule> rules, bool drops) {

@@ -21,8 +21,8 @@ namespace ph::intake {
 /// Returns the text of event::encode_source() without its secrets.
 std::string masked_source(const filter::Filter& filter, ByteView source);
 /// Masks the properties, the source and the topic of a message. If the topic changes, the message loses its stamp,
-/// which belongs to the retained value of the original topic. Returns true in that case.
-bool mask_context(const filter::Filter& filter, event::Block& message);
+/// which belongs to the retained value of the original topic.
+void mask_context(const filter::Filter& filter, event::Block& message);
 
 class BlockGate {
  public:
