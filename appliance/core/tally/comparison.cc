@@ -340,22 +340,6 @@ class Comparison {
     return origin.sent + origin.queued + sum(origin.drops);
   }
 
-  /// Step 2. Events that are neither stored here nor known to be missing go to these explanations, in this order. Each
-  /// takes at most as many as it has evidence for.
-  ///
-  ///   explanation                                                       column
-  ///   a node on the path has dropped them by a policy                   dropped
-  ///   they are queued at a node on the path                             on_the_way; unknown at a replaced origin
-  ///   they were merged with their duplicates                            arrived
-  ///   a share of the events cannot be followed                          unknown
-  ///   the routes did not lead here at the time                          elsewhere
-  ///   they were adopted, and the numbers of all origins add up          arrived
-  ///   they were adopted, not counted, or sent to a former node          unknown
-  ///   this node has acknowledged them, but has lost its counts          unknown
-  ///   they are absent only if a doubtful surplus is true                unknown
-  ///   none                                                              on_the_way; unknown at a replaced origin
-  ///
-  /// Unknown events that an operator has closed as unverified are resolved instead.
   /// Dead letters that waited on a lost disk are gone although nobody has removed them, unless they were retried.
   void add_drops_of(const Coverage::Step& step, uint64_t& rest) {
     Drops drops = step.hop->drops;
@@ -376,6 +360,22 @@ class Comparison {
     return std::min(dropped_, excess(known, latest_.hops.front().sent + row_.surplus));
   }
 
+  /// Step 2. Events that are neither stored here nor known to be missing go to these explanations, in this order. Each
+  /// takes at most as many as it has evidence for.
+  ///
+  ///   explanation                                                       column
+  ///   a node on the path has dropped them by a policy                   dropped
+  ///   they are queued at a node on the path                             on_the_way; unknown at a replaced origin
+  ///   they were merged with their duplicates                            arrived
+  ///   a share of the events cannot be followed                          unknown
+  ///   the routes did not lead here at the time                          elsewhere
+  ///   they were adopted, and the numbers of all origins add up          arrived
+  ///   they were adopted, not counted, or sent to a former node          unknown
+  ///   this node has acknowledged them, but has lost its counts          unknown
+  ///   they are absent only if a doubtful surplus is true                unknown
+  ///   none                                                              on_the_way; unknown at a replaced origin
+  ///
+  /// Unknown events that an operator has closed as unverified are resolved instead.
   void fill_numbers() {
     row_.flow = latest_.flow();
     row_.origin = latest_.hops.front().name;

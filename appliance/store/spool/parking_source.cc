@@ -54,7 +54,6 @@ port::Pulled ParkingSource::next(size_t bytes_max) {
   return second;
 }
 
-/// Events that are only handed out may still be repeated, after those of the later queue.
 port::Pulled ParkingSource::next_parked(size_t bytes_max) {
   auto& all = queues_.all();
   bool waits = false;

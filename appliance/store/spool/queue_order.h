@@ -26,7 +26,8 @@ class QueueOrder {
     later_ = &later;
     later.earlier_.push_back(this);
   }
-  /// Call when the cursor has moved. `unparked` has the events of this queue that are not parked.
+  /// Call when the cursor has moved. `unparked` has the events of this queue that are not parked. They count
+  /// until they are acknowledged: one that is only handed out may be repeated after those of the later queue.
   void advanced(const port::EventSource& unparked) {
     if (!later_) return;
     drained_ = drained_ || unparked.counters().queued == 0;
