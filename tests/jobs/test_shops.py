@@ -2,13 +2,14 @@
 import contextlib
 import json
 import os
+import re
 import subprocess
 
 import pytest
 
 from harness.machines import Site
 from harness.node import binary
-from harness.recipes import Recipe
+from harness.recipes import DOCS, Recipe
 from harness.restricted_login import ANNA, Appliance
 from harness.sparkplug import BIRTH, Program
 from harness.waiting import wait_until
@@ -26,6 +27,10 @@ def site(tmp_path):
     made = Site(binary(), tmp_path)
     yield made
     made.end()
+
+
+def with_package(commands):
+    return commands.replace("ssh admin@", "ssh root@")
 
 
 class Job:
@@ -131,7 +136,6 @@ def test_appliances_are_connected_over_ssh(site):
     page, operator = job.page, job.operator
     for name in (*DATACENTERS, *SHOPS):
         Appliance(site, name, {"authorized_keys": ANNA})
-    page.scripts = [script.replace("ssh root@", "ssh admin@") for script in page.scripts]
     page.run_next(operator)
     operator.write("fleet-fra/gateways.csv", page.blocks["csv"][0])
     with open(operator.home / "fleet-fra/fleet.toml", "a") as out:
@@ -145,14 +149,17 @@ def test_appliances_are_connected_over_ssh(site):
     command, shown = page.blocks["console"][0].removeprefix("$ ").split("\n", 1)
     for name in DATACENTERS:
         def read(name=name):
-            return operator.attempt(command.replace("root@sin", f"admin@{name}"))
+            return operator.attempt(command.replace("@sin", f"@{name}"))
         wait_until(lambda: read().stdout == shown, 60, lambda: str(read()), step=0.5)
+    search = re.search(r"`(ssh \S+ posthouse events search .*?)`", (DOCS / "shops.md").read_text())[1]
+    assert "sensors/hall" in operator.run(search) and operator.run(search.replace("shop-1", "shop-2")) == ""
     job.check_revocation()
 
 
 def test_shops_reach_two_datacenters_for_ten_years(site):
     job = Job(site)
     page, operator = job.page, job.operator
+    page.scripts = [with_package(script) for script in page.scripts]
     page.run_next(operator)
     operator.write("fleet-fra/gateways.csv", page.blocks["csv"][0])
     for file, lines in zip(("gateway.toml", "fleet.toml"), page.toml + page.blocks["text"], strict=True):
@@ -171,7 +178,7 @@ def test_shops_reach_two_datacenters_for_ten_years(site):
         received = site[name].run("mosquitto_sub -c -i application -q 1 -t none -C 1 -W 60 -v")
         assert received == "gateways/shop-1/sensors/hall 4.5\n"
         site[name].run("mosquitto_sub -i application -t none -E")  # ends the session
-    command, shown = page.blocks["console"][0].removeprefix("$ ").split("\n", 1)
+    command, shown = with_package(page.blocks["console"][0]).removeprefix("$ ").split("\n", 1)
     wait_until(lambda: operator.attempt(command).stdout == shown, 60, lambda: str(operator.attempt(command)), step=0.5)
     job.check_traffic("first")
     job.check_sparkplug()
@@ -200,4 +207,5 @@ def test_shops_reach_two_datacenters_for_ten_years(site):
     job.wait_done()
     job.check_no_alarms()
     assert job.ask("sin", "status")["fleet"]["revoked_keys"] == 1  # of the replaced machine
-    assert page.scripts == Recipe("Revoke a device", "shops.md").scripts  # the test of the appliances runs these
+    revocation, = Recipe("Revoke a device", "shops.md").scripts  # the test of the appliances runs it
+    assert page.scripts == [with_package(revocation)]

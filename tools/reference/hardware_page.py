@@ -23,8 +23,8 @@ None of these was tried. The table follows from their firmware and from the driv
 | industrial x86 PCs | should boot with a 64-bit UEFI. \
 Some with Bay Trail have only a 32-bit one, for which the image has no loader |
 | PC Engines APU | does not boot as shipped, because its firmware has only a BIOS. It needs a firmware with UEFI |
-| NanoPi R4S, R5S and R6S | should boot after you [add the board's U-Boot](../appliance.md#configure-and-flash) |
-| Raspberry Pi 4 and Compute Module 4 | should boot [as flashed](../appliance.md#raspberry-pi-4-and-compute-module-4) |
+| NanoPi R4S, R5S and R6S | should boot after you [add the board's U-Boot](appliance.md#other-arm64-boards) |
+| Raspberry Pi 4 and Compute Module 4 | should boot [as flashed](appliance.md#raspberry-pi-4-and-compute-module-4) |
 | Raspberry Pi 5 | does not boot: the image lacks its device tree, \
 and Linux 6.12 has no driver for the chip with its Ethernet and USB ports |
 | Siemens IOT2050 | unknown. Its U-Boot can start UEFI programs, but no test looks for its drivers, \
