@@ -1,5 +1,5 @@
 // The logs of OpenTelemetry (OTLP): each record of an ExportLogsServiceRequest becomes one line of JSON, together with
-// its resource and scope. docs/inputs.md lists the members. Pure.
+// its resource and scope. docs/reference/formats.md lists the members. Pure.
 #pragma once
 
 #include <cstdint>

@@ -1,8 +1,8 @@
 // SyslogLines: makes the filtered line of a syslog message, with its time and fields. Pure. Used by the syslog input
 // and by `route explain`.
 //
-// A raw line is the message as it was received. A newline inside becomes "#012", as in rsyslog's files. docs/inputs.md
-// lists the members of a JSON line.
+// A raw line is the message as it was received. A newline inside becomes "#012", as in rsyslog's files.
+// docs/reference/formats.md lists the members of a JSON line.
 #pragma once
 
 #include <optional>
