@@ -1,5 +1,5 @@
 // Exchange: the HTTP requests that deliver one Request, usually one. If the server refuses the times of events
-// (time_refusal.h), a further one has them with the current time. Pure. docs/README.md has the reasons.
+// (time_refusal.h), a further one has them with the current time. Pure. core/delivery/docs/README.md has the reasons.
 //
 // Driver: send append_body() with id(), and pass the result to answered(), until that returns the answer for the lane.
 #pragma once

@@ -1,5 +1,5 @@
 // SizeEvidence: decides whether one server has refused a request for its size, if it does not say so. Pure.
-// docs/README.md has the reasons. All sizes are those of bodies before compression.
+// core/delivery/docs/README.md has the reasons. All sizes are those of bodies before compression.
 #pragma once
 
 #include <cstddef>
