@@ -1,4 +1,4 @@
-// Action: one request of an operator to one gateway (docs/actions.md), and the gateway's decision about it. A
+// Action: one request of an operator to one gateway (docs/requests.md), and the gateway's decision about it. A
 // diagnostic only reads. Each other kind changes the gateway, so it needs a signature, and runs at most once. Pure.
 //
 // The structs have the encoding of codec/peer/fields.h. Times are Unix milliseconds.

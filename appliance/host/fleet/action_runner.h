@@ -1,5 +1,5 @@
 // ActionRunner: the part of the fleet agent that fetches the open actions of its gateway, runs them, and sends their
-// results (core/fleet/docs/actions.md).
+// results (core/fleet/docs/requests.md).
 //
 // The file revisions/actions beside posthouse.toml is a fleet::UsedSerials, and then its CRC-32C. A diagnostic does
 // not use it, and so works on a full or read-only disk.

@@ -1,5 +1,5 @@
 // ActionDesk: keeps the actions of operators until their gateways ask, and then the results
-// (core/fleet/docs/actions.md). All state is in the tables, so any manager of a cluster can take each step. Event
+// (core/fleet/docs/requests.md). All state is in the tables, so any manager of a cluster can take each step. Event
 // plane's loop.
 //
 //   fleet-actions/<gateway>/<serial>  ActionRow, encoded as in records.h; the serial has 20 digits
