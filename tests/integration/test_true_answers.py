@@ -105,6 +105,16 @@ def test_publish_succeeds_only_if_the_message_arrives(net, qos):
     assert unheard["subscribers"] is (None if qos == "0" else False)
 
 
+@pytest.mark.parametrize("qos", "01")
+def test_publish_fails_if_a_full_spool_refuses_the_message(net, qos):
+    tables = route_to(f"127.0.0.1:{net.ports.take()}")
+    node = net.node("gw", listener=True, upstreams={"up": tables["upstream"][0]["addresses"]},
+                    routes=[{**tables["route"][0], "spool": {"size_max": "1MiB"}}]).start()
+    codes = [run(node, "publish", "up", "m" * 100_000, "--qos", qos).returncode for _ in range(30)]
+    assert set(codes) == {0, 1} and codes == sorted(codes)
+    wait_until(lambda: node.total("queued") == codes.count(0), 30, node.status)
+
+
 # --- rules
 
 def matches(wanted, topic):

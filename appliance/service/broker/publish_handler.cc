@@ -220,6 +220,7 @@ void PublishHandler::tap(ClientConnection& connection, uint16_t packet_id, const
       event::encode_source({.user = publisher.owner().username, .client_id = publisher.client_id()});
   if (view.qos == 0) {
     router_.route(outgoing_, connection.client);
+    if (connection.listener->reports_refusals()) return tap_reporting(connection, std::move(event));
     return context_.tap->take(std::move(event), {}, [this](Result<> result) {
       if (!result) context_.loop.post([this] { context_.counters.dropped_tap_failed.add(); });
     });
@@ -249,6 +250,24 @@ void PublishHandler::tap(ClientConnection& connection, uint16_t packet_id, const
         result.accepted = outcome.has_value();
         context_.loop.post([this, message, key, result, held = std::move(place)] { on_tapped(key, message, result); });
       });
+}
+
+/// Ends the connection if a route refuses a message with QoS 0. `posthouse publish` takes the answer to its next ping
+/// for success, so that ping waits until the tap has seen the message.
+void PublishHandler::tap_reporting(ClientConnection& connection, port::Message event) {
+  connection.channel().slow_down();
+  context_.tap->take(std::move(event), {}, [this, key = connection.client->session->key()](const Result<>& result) {
+    if (result) return;
+    context_.loop.post([this, key] {
+      context_.counters.dropped_tap_failed.add();
+      const Client* const client = context_.find_client(key);
+      if (client && client->connection) client->connection->channel().kick(ReasonCode::quota_exceeded);
+    });
+  });
+  // The success of take() may wait for a far acknowledgement. A wait for no routes ends as soon as it has its turn.
+  context_.tap->resume_far(std::string(1, '\0'), [this, id = connection.id()] {
+    context_.loop.post([this, id] { backpressure_.resume(id); });
+  });
 }
 
 /// Counts a message with QoS 1 whose PUBACK waits for the disk, and returns how long it may wait for a shared sync.

@@ -80,6 +80,7 @@ class PublishHandler {
   mqtt::ReasonCode answer_now(const ClientConnection& connection, const Fanout& fanout) const;
 
   void tap(ClientConnection& connection, uint16_t packet_id, const session::MessageView& view, RetainedPlace place);
+  void tap_reporting(ClientConnection& connection, port::Message event);
   Duration sync_wait(ClientConnection& connection) const;
   void tap_sharing_sync(port::Message event, std::shared_ptr<Tapped> tapped);
   void route_written(const std::shared_ptr<Tapped>& tapped);
