@@ -124,6 +124,27 @@ def test_duplicates_soon_after_a_start_hide_no_loss(net):
         assert ("events_missing" if row["missing"] else "events_unconfirmed") in alarms(dc)
 
 
+def test_the_events_that_a_wiped_origin_has_never_reported_do_not_end_green(net):
+    edge, relay, dc = path(net)
+    dc.stop()
+    relay.stop()
+    append(edge.source_dir / "orders/1.log", b"late\n" * 50)
+    wait_until(lambda: edge.total("unread_bytes") == 250, 30, edge.status)
+    (edge.source_dir / "orders/1.log").unlink()
+    wipe(edge)
+    dc.start()
+    relay.start()
+    deliver(edge, 5)
+
+    def rows():
+        return [(row["state"], row["arrived"]) for row in audit([dc])["data"]]
+    wait_until(lambda: rows() == [("stale", 100), ("complete", 5)], 60, rows)
+    done = run(dc, "audit", "--path")  # once
+    assert done.returncode == 3 and "alarms resolve events_unconfirmed" in done.stdout
+    assert run(dc, "alarms", "resolve", "events_unconfirmed").returncode == 0
+    has_row([dc.restart()], state="complete", arrived=5)
+
+
 def test_a_loss_at_a_renamed_relay_fails_the_command(net):
     edge, relay, dc = path(net)
     relay.tables = changed(relay.tables, {"node": {"name": "renamed"}})

@@ -98,9 +98,11 @@ AuditCheck::AuditCheck(DeploymentRun& run) : run_(run), stage_(run.stage()) {
 
 void AuditCheck::watch() {
   acknowledged_.resize(stage_.ledger.events().size(), kNever);
+  // A resumed machine repeats the seconds that the others have behind them. In truth, its events follow those seconds.
+  const Instant now =
+      std::max(stage_.world.now(), std::ranges::max(stage_.hosts | std::views::transform(&StageHost::lived_until)));
   for (size_t n = 0; n < acknowledged_.size(); ++n)
-    if (const LedgerEvent& event = stage_.ledger.events()[n]; event.acknowledged && acknowledged_[n] == kNever)
-      acknowledged_[n] = std::max(stage_.world.now(), stage_.hosts[event.host].lived_until);
+    if (stage_.ledger.events()[n].acknowledged && acknowledged_[n] == kNever) acknowledged_[n] = now;
   for (size_t host = 0; host < stage_.hosts.size(); ++host) {
     const tally::Auditor* const auditor = auditor_of(stage_.hosts[host]);
     if (!auditor) continue;
@@ -157,7 +159,9 @@ void AuditCheck::judge_complete(const Flow& flow, const tally::Row& row) {
         absent_of_host.contains(stage_.plan.victim))
       absent_of_host.try_emplace(clone);
     const uint64_t absent = absent_of_host.empty() ? 0 : std::ranges::min(absent_of_host | std::views::values);
-    if (absent > reported) fault(fmt::format("{} earlier events are not in {}", absent - reported, name_of(to.kind)));
+    if (absent > reported)
+      fault(fmt::format("{} earlier events are not in {} (taken {}, arrived {}, surplus {}; {})", absent - reported,
+                        name_of(to.kind), row.taken.value_or(0), row.arrived, row.surplus, explain(row)));
   }
 }
 

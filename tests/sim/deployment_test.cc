@@ -17,6 +17,8 @@ constexpr uint64_t kSampleSeeds = 100;
 // One wiped edge can leave six audit rows without an answer, which is 2 % of the rows of 100 seeds.
 constexpr uint64_t kDeliverySeeds = 200;
 constexpr uint64_t kUnansweredPercentMax = 5;
+// Before any remedy. It is about 10 %: mostly clones that still run, and receivers without their records.
+constexpr uint64_t kUnknownPercentMax = 13;
 constexpr uint64_t kRowsForShare = 250;  // fewer rows, as of a single seed, have no meaningful share
 
 Deployment drawn_deployment(uint64_t seed, bool with_sites = true) {
@@ -62,6 +64,7 @@ TEST(Deployments, each_acknowledged_event_arrives) {
   for (const auto& [fate, events] : totals) std::puts((fate + ": " + std::to_string(events)).c_str());
   if (totals[AuditCheck::kRows] >= kRowsForShare) {
     EXPECT_LT(totals[AuditCheck::kRowsWithoutAnswer] * 100, totals[AuditCheck::kRows] * kUnansweredPercentMax);
+    EXPECT_LT(totals[AuditCheck::kUnknownRows] * 100, totals[AuditCheck::kRows] * kUnknownPercentMax);
   }
 }
 
@@ -212,6 +215,11 @@ TEST(Deployments, seeds_of_the_sample_that_once_failed) {
       64001577,  // a denied category is parked in a moved queue, and the server accepts it again
       65001496,  // a relay drops events that their restored origin has forgotten
       65001640,  // the period of an origin is closed, and its clone has another clock
+      66000576,  // a slower path brings the tallies of only one of two clones
+      66001360,  // an edge resumes from an old snapshot, and takes events while its relay is down
+      66001987,  // the path over a cloned relay brings a later tally than the others
+      67001048,  // a wiped receiver loses duplicates together with other events
+      68000731,  // an event that a resumed origin has forgotten stands in for one that it drops
       67001218,  // a compressed rotation is deleted just before a reload, while its lines wait
       67001583,  // the same before a restart
   };

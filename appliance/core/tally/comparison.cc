@@ -148,20 +148,27 @@ class Comparison {
   ///   the lower bound is above it, and
   ///     a redundant path still delivers a backlog                       stays
   ///     this has lasted less than 7 s, and may be a late tally          stays
-  ///     otherwise                                                       rises to that bound, with the interval
+  ///     otherwise                                                       rises to that bound, with the interval,
+  ///                                                                     and drops the doubt
   ///   more events have arrived than the origin counts, and
   ///     positions or a pause prove that, and there is no break          records them as a surplus
   ///     otherwise                                                       records them as a doubt
   ///   events are absent only if the doubt is a surplus                  records them as unknown
   ///   the origin has another run                                        turns its surplus into a doubt
   ///   its count has fallen, or its run is no successor                  notes a break
+  ///   its clock is set back, which explains a doubt                     drops the doubt, and notes a break
   ///   the origin has caught up, 30 s after a break                      closes the period, and begins a new baseline
   void update_finding() {
     const uint64_t sent = latest_.hops.front().sent;
-    if (sent < finding_.sent_most && doubt_.broken_ms == 0) doubt_.broken_ms = circumstances_.now_ms;
+    // Without the view of another receiver, the latest tally may be older than that of an earlier comparison.
+    if (sent < finding_.sent_most && coverage_.gap.empty() && doubt_.broken_ms == 0)
+      doubt_.broken_ms = circumstances_.now_ms;
     finding_.sent_most = std::max(finding_.sent_most, sent);
     const Watermark* const passed = coverage_.passed();
     if (passed) follow_run(*passed);
+    // A restarted relay may repeat an earlier watermark, but that has a lower count too.
+    if (passed && passed->made_ms + kNoticeMs < doubt_.closed_ms && passed->sent == finding_.sent_in_run)
+      doubt_ = {.broken_ms = circumstances_.now_ms, .closed_ms = passed->made_ms, .lost_ms = doubt_.lost_ms};
     share_findings();
     if (const uint64_t bounds = coverage_.bounds.total() + inherited_; std::exchange(finding_.bounds, bounds) != bounds)
       finding_.bounds_used = bounds;
@@ -256,7 +263,8 @@ class Comparison {
     const uint64_t more = excess(surplus, finding_.surplus + doubt_.surplus);
     const bool proven = overtaking.by_position && passed.sent >= finding_.sent_in_run && (ends || !broken);
     doubt_.surplus += more;
-    if (ends ? doubt_.surplus > 0 || outnumbered() : more > 0 && !proven && !broken) doubt_.closed_ms = passed.made_ms;
+    if (ends ? doubt_.surplus + doubt_.closed_ms > 0 || outnumbered() : more > 0 && !proven && !broken)
+      doubt_.closed_ms = passed.made_ms;
     if (ends) doubt_.broken_ms = 0;
     if (proven) prove_surplus(surplus);
   }
@@ -305,6 +313,9 @@ class Comparison {
     if (missing <= finding_.missing) finding_.suspected_ms = 0;
     if (missing <= finding_.missing || another_path_delivers() || awaits_confirmation()) return;
     finding_.suspected_ms = 0;
+    // `missing` is a lower bound. A second alarm for the same period would add nothing.
+    if (doubt_.absent > 0) doubt_.closed_ms = passed.made_ms;
+    doubt_.surplus = doubt_.absent = 0;
     // If no event was sent since the ends agreed, another receiver has lost earlier ones.
     if (finding_.from_ms == 0 || finding_.from_ms >= latest_.active_ms) finding_.from_ms = latest_.since_ms;
     if (std::exchange(finding_.missing, missing) == 0) doubt_.lost_ms = finding_.from_ms;
@@ -488,9 +499,15 @@ class Comparison {
       if (!path->silent.empty()) silent = path->silent;
       all_current = all_current && path->silent.empty();
     }
+    if (age_ms == UINT64_MAX && circumstances_.origin_replaced)
+      return set(State::stale,
+                 "another node has this name now, and the last events of the old one may be lost. "
+                 "Retire it with: posthouse alarms resolve events_unconfirmed");
     if (age_ms == UINT64_MAX || (!all_current && row_.on_the_way > 0))
       return set(State::stale, "no sign of life from " + silent);
-    if (untallied > 0) return set(State::on_the_way, counted(untallied, "event") + " arrived after the last tally");
+    // Such an arrival may stand in for a dropped event, which the row would then not show.
+    if (const uint64_t unsent = excess(stored_, latest_.hops.front().sent + row_.surplus); unsent + untallied > 0)
+      return set(State::on_the_way, counted(std::max(unsent, untallied), "event") + " arrived after the last tally");
     if (row_.on_the_way > 0 || !row_.waiting.empty()) return set(State::on_the_way, {});
     if (!std::ranges::all_of(coverage_.views, [this](const View* view) { return is_counted(*view); }))
       return set(State::on_the_way, "the last events are not compared yet");
@@ -502,7 +519,7 @@ class Comparison {
   bool is_counted(const View& view) const {
     return view.stored == 0 || std::ranges::any_of(view.tallies, [&](const Received& path) {
              return path.tally.hops.front().upstream == finding_.upstream &&
-                    path.tally.passed.sent >= latest_.hops.front().sent &&
+                    path.tally.passed.sent == latest_.hops.front().sent &&
                     (view.quiet || (path.ahead.bounded && path.ahead.most == 0));
            });
   }
@@ -576,7 +593,11 @@ Row compare(std::span<const View* const> views, std::vector<Finding>& findings, 
     auto finding = std::ranges::find(findings, upstream, &Finding::upstream);
     if (finding == findings.end()) finding = findings.insert(finding, {.upstream = upstream});
     const Coverage coverage = cover(views, upstream);
+    const uint64_t broken_ms = finding->doubt.broken_ms;
     Row row = Comparison(coverage, *finding, circumstances).run();
+    // A slower path may bring the tallies of only one of two clones, and see no break of its own.
+    if (finding->doubt.broken_ms > broken_ms)
+      for (Finding& other : findings) other.doubt.broken_ms = finding->doubt.broken_ms;
     provisional = provisional || row.provisional;
     agreed.merge(row.agreed);
     // If two upstreams lead here, one answer is enough.

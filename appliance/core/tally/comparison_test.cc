@@ -290,6 +290,23 @@ TEST_F(FindingRules, lets_each_run_prove_a_surplus_again) {
   EXPECT_EQ(row_in({1, 2}, 125).missing, 10U);
 }
 
+TEST_F(FindingRules, closes_the_period_of_a_doubt_if_the_clock_is_set_back) {
+  View timed = direct(100'000, 100'001);
+  timed.tallies[0].ahead.by_position = false;
+  row_of({timed});
+  View earlier = direct(100'001, 100'001);
+  tally_in(earlier).passed.made_ms = 50'000;
+  const Row row = row_of({earlier});
+  EXPECT_EQ(std::tuple(row.state, row.intact, row.closed_ms), std::tuple(State::complete, false, 50'000U));
+}
+
+TEST_F(FindingRules, sees_no_break_in_the_older_tally_of_one_of_two_receivers) {
+  const auto tally = [](uint64_t sent) { return tally_over({hop("edge", sent, {receiver("dc"), receiver("dc2")})}); };
+  row_of({view("dc", 50, {tally(90)}), view("dc2", 50, {tally(100)})});
+  row_of({view("dc", 50, {tally(90)})});
+  EXPECT_EQ(findings.at(0).doubt.broken_ms, 0U);
+}
+
 TEST_F(ColumnRules, drops_by_a_policy_are_dropped) {
   View filtered = direct(100, 100);
   tally_in(filtered).hops[0].drops = {7};

@@ -36,10 +36,6 @@ uint64_t filtered_events(const FlowEntries& flow) {
   return events;
 }
 
-bool can_close(const Row& row) {
-  return row.unknown > 0 || (row.state == State::unknown && row.unread_bytes > 0);
-}
-
 /// Returns the rows behind the alarms of one code, by their subjects.
 std::map<std::string, std::vector<const Row*>> alarm_subjects(std::string_view code, const std::set<Flow>& flows,
                                                               const std::map<Flow, Row>& rows) {
@@ -226,12 +222,12 @@ void Auditor::end_unproven(const Flow& flow, const std::string& sender) {
 }
 
 /// Two nodes may have one name, so this turns no row into "missing" or "complete".
-bool Auditor::is_replaced(const View& view) const {
-  if (view.tallies.empty()) return false;
-  const Tally& tally = view.tallies.back().tally;
+bool Auditor::is_replaced(const std::vector<Received>& tallies) const {
+  if (tallies.empty()) return false;
+  const Tally& tally = tallies.back().tally;
   const auto named = first_tallies_.find(tally.hops.front().name);
   return named != first_tallies_.end() && std::ranges::any_of(named->second, [&](const auto& other) {
-           return other.first != origin_of(view.flow) && other.second > tally.made_ms;
+           return other.first != tally.hops.front().node && other.second > tally.made_ms;
          });
 }
 
@@ -247,7 +243,7 @@ void Auditor::note_time() {
   for (const std::string& origin : origins) change_flows_of(origin);
 }
 
-void Auditor::add_presence(Row& row, bool replaced) {
+void Auditor::add_presence(Row& row) {
   const SignsOfLife::Node* const origin = signs_.find(origin_of(row.flow));
   if (!origin) return;
   const bool heard = origin->last.at != Instant::min();
@@ -255,7 +251,7 @@ void Auditor::add_presence(Row& row, bool replaced) {
   const FlowRecord* const record = records_.find(row.flow);
   const bool retired = origin->last.retired || (record && record->retired && (origin->last.down || origin->overdue));
   if (record && record->retired != retired) records_.change(row.flow).retired = retired;
-  row.retired = (retired && row.missing + row.unconfirmed == 0) || (replaced && row.state == State::stale);
+  row.retired = retired && row.missing + row.unconfirmed == 0;
   // Only the time of its tally vouches for this row, and no sign will report the end of that.
   if (origin->overdue && row.state > State::stale) changed_.insert(row.flow);
 }
@@ -275,9 +271,9 @@ std::optional<Row> Auditor::compare_flow(const Flow& flow, const std::vector<con
     }
   if (views.empty()) return std::nullopt;
   std::vector<Finding> findings = views.front()->findings;
-  const bool replaced = is_replaced(*views.front());
+  const bool replaced = is_replaced(views.front()->tallies);
   Row row = compare(views, findings, {books_.now_ms(), replaced, adoption_adds_up(category_of(flow))});
-  add_presence(row, replaced);
+  add_presence(row);
   if (own)
     for (const Received& received : own->tallies)
       if (const auto agreed = row.agreed.find(received.tally.hops.front().upstream);
@@ -386,10 +382,13 @@ std::vector<std::string> Auditor::resolve(std::string_view code, std::string_vie
   // Planned changes, such as a retired receiver, leave unknown events without an alarm.
   for (const auto& [flow, row] : rows_) {
     const std::string subject = "origin " + origin_name(row);
-    if (code != kUnconfirmedAlarm || !can_close(row) || !records_.find(flow) || (!about.empty() && about != subject))
-      continue;
+    const FlowRecord* const record = records_.find(flow);
+    if (code != kUnconfirmedAlarm || !record || (!about.empty() && about != subject)) continue;
+    const bool retires = !row.retired && row.state <= State::stale && is_replaced(record->tallies);
+    if (row.unknown == 0 && !retires) continue;
     if (std::ranges::count(ended, subject) == 0) ended.push_back(subject);
     for (Finding& finding : records_.change(flow).findings) close_unverified(finding);
+    if (retires) records_.change(flow).retired = true;
     changed(flow);
   }
   std::erase_if(unproven_, [&](const auto& entry) {

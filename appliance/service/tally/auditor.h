@@ -84,9 +84,9 @@ class Auditor {
   /// Returns true if rows have to be compared again.
   bool sum_up_adoption();
   bool adoption_adds_up(ByteView category) const { return adopted_arrived_.contains(category); }
-  bool is_replaced(const View& view) const;
+  bool is_replaced(const std::vector<Received>& tallies) const;
   void note_time();
-  void add_presence(Row& row, bool replaced);
+  void add_presence(Row& row);
   std::optional<Row> compare_flow(const Flow& flow, const std::vector<const View*>& others);
 
   Books& books_;
