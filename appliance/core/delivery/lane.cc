@@ -4,7 +4,9 @@
 #include <algorithm>
 #include <map>
 
+#include "base/hash.h"
 #include "base/result.h"
+#include "codec/event/line_positions.h"
 
 namespace ph::post {
 namespace {
@@ -14,6 +16,23 @@ constexpr uint64_t kQuickRefusals = 2000;
 constexpr size_t kProbesMax = 64;                       // single events that a rejecting destination gets in turn
 constexpr size_t kSearchBytesMax = 16UL * 1024 * 1024;  // in which a blocked lane looks for an acceptable event
 constexpr Duration kStalledAfter = 5s;                  // without an answer, while other lanes succeed
+
+/// Returns a second order that a request has to keep; 0 if there is none. Each file of a log is a stream. If they were
+/// independent, the lines of a rotation could arrive after those of the next file, which took another connection.
+uint64_t log_order_of(Order order, const Batch& batch, const Request& request) {
+  const Entry& entry = *request.pieces.front().entry;
+  if (order != Order::stream || !event::is_of_source_file(entry.block, entry.first, entry.last)) return 0;
+  return (fnv1a(entry.block.category) + batch.source) | (uint64_t{1} << 63U);
+}
+
+void add_orders(std::set<uint64_t>& to, uint64_t order, uint64_t log_order) {
+  to.insert(order);
+  if (log_order != 0) to.insert(log_order);
+}
+
+bool has_order(const std::set<uint64_t>& set, uint64_t order, uint64_t log_order) {
+  return set.contains(order) || (log_order != 0 && set.contains(log_order));
+}
 
 }  // namespace
 
@@ -37,9 +56,10 @@ void Lane::hold_back() {
   std::set<uint64_t> holders;
   for (Post& post : posts_) {
     const uint64_t order = order_of(*post.batch, post.request);
+    const uint64_t log_order = log_order_of(context_.order, *post.batch, post.request);
     post.passable = post.behind_parked;
-    post.held = post.behind_parked || holders.contains(order);
-    if (!post.behind_parked && (post.holds || *post.batch->waits > 0)) holders.insert(order);
+    post.held = post.behind_parked || has_order(holders, order, log_order);
+    if (!post.behind_parked && (post.holds || *post.batch->waits > 0)) add_orders(holders, order, log_order);
     const bool passed = post.call != 0 || (context_.order == Order::source && post.tried_at != Instant{});
     if (sifted.empty() || post.held || post.sifting || passed) continue;
     if (post.categories.empty()) post.categories = categories_of(post.request);
@@ -63,13 +83,15 @@ Post* Lane::next(Instant now, uint64_t call, bool serial, bool joins) {
   if ((joins && !combines()) || (rejects && (in_flight_ > 0 || unproven_at_ > now))) return nullptr;
   std::set<uint64_t> busy;
   for (const Post& post : posts_)
-    if (serial && post.call != 0 && post.call != call) busy.insert(order_of(*post.batch, post.request));
+    if (serial && post.call != 0 && post.call != call)
+      add_orders(busy, order_of(*post.batch, post.request), log_order_of(context_.order, *post.batch, post.request));
   // The request whose last attempt is the oldest comes first, and refused ones without a proof last.
   const auto rank = [this](const Post& post) { return std::pair(post.refused_at == proofs_, post.tried_at); };
   Post* next = nullptr;
   for (Post& post : posts_) {
     if (post.call != 0 || post.held || *post.batch->waits > 0 || post.not_before > now) continue;
-    if (busy.contains(order_of(*post.batch, post.request)) || (post.refused_at == proofs_ && unproven_at_ > now))
+    if (has_order(busy, order_of(*post.batch, post.request), log_order_of(context_.order, *post.batch, post.request)) ||
+        (post.refused_at == proofs_ && unproven_at_ > now))
       continue;
     if (rejects && post.request.events > 1 && post.tried_at != Instant{} && posts_.size() >= kProbesMax) continue;
     if (!next || (context_.order == Order::source && rank(post) < rank(*next))) next = &post;

@@ -480,6 +480,21 @@ TEST_F(LsdUpstreamTest, a_stream_has_one_request_in_flight_and_others_use_the_ot
   EXPECT_EQ(source.delivered, 4u);
 }
 
+TEST_F(LsdUpstreamTest, the_next_file_of_a_log_waits_for_the_request_of_its_rotation) {
+  Server server(network, kOne, false);
+  start({kOne});
+  settle();
+  for (const uint64_t file : {1, 2}) {
+    source.add(file, "app", std::to_string(file));
+    settle();
+  }
+  ASSERT_EQ(server.waiting.size(), 1u);
+  server.answer_next();
+  settle();
+  ASSERT_EQ(server.waiting.size(), 1u);
+  EXPECT_EQ(server.waiting.back().lines, "2\n");
+}
+
 TEST_F(LsdUpstreamTest, nothing_leaves_before_its_source_knows) {
   Server server(network, kOne);
   source.hold_persist = true;
