@@ -256,6 +256,29 @@ TEST(Agent, unknown_rotations_are_read_oldest_first) {
                                    lines_of("app", numbered("C", 1, 10))}));
 }
 
+/// Returns the lines that arrive of files which were begun during a stop, in the order of their lines "0", "1", ...
+/// Their times and that of their directory are relative to the clock of the node.
+std::vector<std::string> order_of_files(const std::vector<Duration>& births, Duration directory_changed) {
+  AgentBench b;
+  const auto time_of = [&b](Duration offset) { return (to_unix_ms(b.loop.wall_now()) + offset / 1ms) * 1'000'000; };
+  for (size_t n = 0; n < births.size(); ++n) {
+    const std::string name = "d/" + std::to_string(9 - n) + "x";
+    b.append(name, std::to_string(n) + "\n");
+    b.files.inode(b.at(name))->birth_ns = b.files.inode(b.at(name))->modified_ns = time_of(births[n]);
+  }
+  b.files.inode(b.at("d"))->modified_ns = time_of(directory_changed);
+  b.start();
+  b.pass(1s);
+  return b.far().lines;
+}
+
+TEST(Agent, files_of_a_stop_keep_their_order_if_the_clock_is_set_back) {
+  const std::vector<std::string> in_order = lines_of("d", "0\n1\n2\n3\n");
+  EXPECT_EQ(order_of_files({50min, 55min, -10min, -5min}, -5min), in_order);
+  EXPECT_EQ(order_of_files({-10min, 50min, 110min, 170min}, 170min), in_order) << "no file since, or a server's clock";
+  EXPECT_EQ(order_of_files({-3h, -2h, -1h, 10min}, -1min), in_order) << "a small step in a long stop";
+}
+
 TEST(Agent, a_rename_keeps_the_generation_its_category_and_cursor) {
   AgentBench b;
   b.append("x.log", "one\n");

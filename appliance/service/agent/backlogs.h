@@ -18,13 +18,16 @@ namespace ph::agent {
 
 /// A file that the scanner has found, and that has no generation yet.
 struct FreshFile {
+  using Birth = std::pair<bool, int64_t>;  // false if it precedes a step back of the clock; begun_ns()
+
   std::string directory;
   std::string name;
   port::FileStat stat;
   SourceName source;
   std::string shown_path{};
-  int64_t group_birth = 0;  // of the oldest new rotation of the same original
-  uint64_t order = 0;       // of a file from a backlog; 0: behind all others
+  Birth birth{};
+  Birth group_birth{};  // of the oldest new rotation of the same original
+  uint64_t order = 0;   // of a file from a backlog; 0: behind all others
 };
 
 class Backlogs {

@@ -4,7 +4,6 @@
 #include <cerrno>
 #include <expected>
 #include <ranges>
-#include <tuple>
 #include <utility>
 
 #include "base/log.h"
@@ -13,6 +12,7 @@
 #include "service/agent/agent_source.h"
 #include "service/agent/file_checks.h"
 #include "service/agent/file_marks.h"
+#include "service/agent/fresh_order.h"
 #include "service/agent/ledger.h"
 #include "service/agent/lost_files.h"
 #include "service/agent/retirement.h"
@@ -510,8 +510,7 @@ std::optional<Place> Scanner::admit_unpacked(const std::string& directory, const
   return place ? std::optional(std::move(*place)) : std::nullopt;
 }
 
-/// Creates generations for new files in the probable order of their lines: rotations of one name by their number,
-/// oldest first; other names by time of birth.
+/// Creates generations for new files in the probable order of their lines.
 void Scanner::create_fresh() {
   for (const auto& [id, stat] : std::exchange(grown_copies_, {})) {
     Generation* g = parts_.table->find(id);
@@ -519,17 +518,7 @@ void Scanner::create_fresh() {
   }
   backlogs_.take(fresh_, 0, fresh_inodes_, false);
   if (fresh_.empty()) return backlogs_.refill();
-  std::map<std::pair<std::string, std::string>, int64_t> born;  // of each original
-  for (const Fresh& f : fresh_) {
-    auto [it, added] = born.try_emplace({f.directory, f.source.original}, begun_ns(f.stat));
-    if (!added) it->second = std::min(it->second, begun_ns(f.stat));
-  }
-  for (Fresh& f : fresh_) f.group_birth = born[{f.directory, f.source.original}];
-  std::sort(fresh_.begin(), fresh_.end(), [](const Fresh& a, const Fresh& b) {
-    const int64_t a_begun = begun_ns(a.stat), b_begun = begun_ns(b.stat);
-    return std::tie(a.group_birth, a.directory, a.source.original, b.source.rotation, a_begun, a.name) <
-           std::tie(b.group_birth, b.directory, b.source.original, a.source.rotation, b_begun, b.name);
-  });
+  sort_fresh(parts_, fresh_);
   std::vector<Fresh> fresh;
   fresh.swap(fresh_);
   fresh_inodes_.clear();
