@@ -101,6 +101,7 @@ class SenderCore final : public Sender {
   void tick(Instant now) override;
   Instant deadline() const override;
   std::vector<SenderEffect> take_effects() override;
+  std::optional<MovedKeys> take_moved_keys() override { return dispatch_.affinity().take_moved_keys(); }
   std::vector<ReceiverStatus> receivers() const override;
   ReceiverState state(ReceiverIndex r) const override { return state_.peers[r].state; }
   uint64_t unacked_events() const override { return window_.unacked_events(); }
@@ -191,6 +192,7 @@ void SenderCore::received(ReceiverIndex receiver, const Frame& frame, Instant no
   } else if (std::holds_alternative<Pong>(frame)) {
     peer.pinged = false;
   } else if (const auto* goodbye = std::get_if<Goodbye>(&frame)) {
+    dispatch_.affinity().said_goodbye(receiver);
     connections_.drop(receiver, "the receiver closed the connection: " + goodbye->reason);
   } else if (!std::holds_alternative<Answer>(frame)) {
     connections_.drop(receiver, "a frame that only a sender sends");

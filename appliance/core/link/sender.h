@@ -49,6 +49,7 @@
 #include "base/time.h"
 #include "codec/link/frames.h"
 #include "core/link/hash.h"
+#include "core/link/order_key.h"
 #include "core/link/range_set.h"
 
 namespace ph::link {
@@ -62,6 +63,9 @@ inline constexpr Duration kLinesTimeout = 3min;
 /// Compression of EVENTS. automatic: while that costs little CPU time, or the link is
 /// slower than compression.
 enum class Compress : uint8_t { none, zstd, automatic };
+
+/// The keys whose latest lines went to another address than the one that their hash selects.
+using MovedKeys = std::map<OrderKey, std::string>;
 
 struct SenderOptions {
   struct Receiver {
@@ -102,6 +106,7 @@ struct SenderOptions {
   /// Maximum time to wait for an unreachable owner. Its ranges then go elsewhere, counted as rerouted.
   Duration strict_give_up = Duration::max();
   std::vector<uint32_t> priorities{};  // by source; missing ones are 0 (docs/priority.md)
+  MovedKeys moved_keys{};              // the last result of take_moved_keys() in an earlier run
 };
 
 /// Consecutive blocks of one stream, like port::Batch, which code in core/ cannot include.
@@ -349,6 +354,8 @@ class Sender {
   virtual Instant deadline() const = 0;
   /// Returns the effects to execute, in order, and clears the list.
   virtual std::vector<SenderEffect> take_effects() = 0;
+  /// Returns all moved keys if they have changed since the last call. The driver stores them for the next run.
+  virtual std::optional<MovedKeys> take_moved_keys() = 0;
 
   virtual std::vector<ReceiverStatus> receivers() const = 0;
   virtual ReceiverState state(ReceiverIndex receiver) const = 0;

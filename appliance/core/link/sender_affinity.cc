@@ -1,6 +1,7 @@
 #include "core/link/sender_affinity.h"
 
 #include <algorithm>
+#include <ranges>
 #include <tuple>
 #include <utility>
 
@@ -36,6 +37,28 @@ SenderAffinity::SenderAffinity(SenderState& state, const SenderFlow& flow) : sta
   places.reserve(state.options.receivers.size());
   for (const auto& r : state.options.receivers) places.push_back({r.address, std::max<uint32_t>(1, r.weight)});
   spare_owners_ = homes_.emplace(std::move(places), state.options.connections);
+  load_moved_keys();
+}
+
+/// A log has failed over from relay A to relay B, and both have a backlog of it. After a restart, their answers do not
+/// show which one has its latest lines. At A, its home, new lines would overtake those at B.
+void SenderAffinity::load_moved_keys() {
+  for (const auto& [key, address] : std::exchange(state_.options.moved_keys, {})) {
+    std::vector<bool> among;
+    among.reserve(state_.peers.size());
+    for (const SenderPeer& peer : state_.peers) among.push_back(peer.options.address == address);
+    if (key < kPartitions && std::ranges::count(among, true) > 0 && !among[homes_->of(key)])
+      moved_[key] = {.receiver = owners_among(among).of(key), .follows_earlier = true};
+    else
+      moved_changed_ = true;
+  }
+}
+
+std::optional<MovedKeys> SenderAffinity::take_moved_keys() {
+  if (!std::exchange(moved_changed_, false)) return std::nullopt;
+  MovedKeys out;
+  for (const auto& [key, moved] : moved_) out[key] = state_.peers[moved.receiver].options.address;
+  return out;
 }
 
 std::optional<OrderKey> SenderAffinity::key_of(const OutboundBatch& b) const {
@@ -131,6 +154,17 @@ const Owners& SenderAffinity::owners_among(const std::vector<bool>& among) {
   return *spare_owners_;
 }
 
+/// A reload closes all connections of a receiver for a second. If its lines moved at once, they would overtake its
+/// backlog, although nothing has failed. Without a backlog, there is no reason to wait.
+void SenderAffinity::said_goodbye(ReceiverIndex r) {
+  const auto has_backlog = [r](const SenderQueue& s) {
+    return s.far < std::max(s.use[r].sent_below, s.use[r].highest);
+  };
+  if (homes_ && state_.peers[r].state == ReceiverState::ready &&
+      std::ranges::any_of(state_.streams | std::views::values, has_backlog))
+    keeps_lines_until_[r] = state_.now + state_.options.resume_timeout;
+}
+
 /// Returns true if events of the stream should leave the receiver for a spare one. `away_max` is their wait for a lost
 /// connection. A pause of a moment moves nothing. Neither does an outage of this node's own network, after which the
 /// connections open one after the other.
@@ -169,6 +203,7 @@ ReceiverIndex SenderAffinity::for_lines(const OutboundBatch& b, OrderKey key) {
     const bool may_return = state_.now >= moved.stays_until && accepts_now(state_, s, home);
     if (may_return && has_arrived(moved) && !(moved.follows_earlier && earlier_.wait())) {
       moved_.erase(found);
+      moved_changed_ = true;
       s.use[home].stuck_since.reset();
       return home;
     }
@@ -176,7 +211,9 @@ ReceiverIndex SenderAffinity::for_lines(const OutboundBatch& b, OrderKey key) {
     if (may_return && !resent && pauses(s.source)) return kNoReceiver;
     r = moved.receiver;
   }
-  if (!has_failed(s, r, Duration::zero())) return r;
+  const Instant away_since = state_.peers[r].away_since;
+  if (!has_failed(s, r, std::max(keeps_lines_until_[r], away_since) - away_since)) return r;
+  moved_changed_ = true;
   const ReceiverIndex spare = owners_among(spares(s, r)).of(key);
   const bool refused = state_.peers[r].state == ReceiverState::ready;
   if (spare == home)
@@ -193,8 +230,9 @@ void SenderAffinity::follow_earlier_lines(const SenderQueue& s, OrderKey key, Re
   const SenderPeer& peer = state_.peers[home];
   if (holders[home] && peer.state != ReceiverState::ready && peer.failures == 0) return;
   placed_.insert(key);
-  if (!holders[home])
-    moved_.try_emplace(key, Moved{.receiver = owners_among(holders).of(key), .follows_earlier = true});
+  if (holders[home] || moved_.contains(key)) return;
+  moved_[key] = {.receiver = owners_among(holders).of(key), .follows_earlier = true};
+  moved_changed_ = true;
 }
 
 /// Returns true if no later line can overtake those that the present receiver has got.

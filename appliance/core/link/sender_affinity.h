@@ -33,6 +33,10 @@ class SenderAffinity {
   std::vector<OutboundBatch> pieces_of(const OutboundBatch& b, OrderKey first_key);
   /// The batch has left.
   void sent(const OutboundBatch& b);
+  /// The receiver is about to close its connection, as for a reload.
+  void said_goodbye(ReceiverIndex r);
+  /// See Sender::take_moved_keys().
+  std::optional<MovedKeys> take_moved_keys();
   /// Returns true if the time has come, and otherwise notes it for due().
   bool has_come(Instant at);
   /// Returns the earliest time at which a waiting stream may get another receiver.
@@ -54,6 +58,7 @@ class SenderAffinity {
     uint64_t end = 0;              // and its end
   };
 
+  void load_moved_keys();
   ReceiverIndex for_messages(SenderQueue& s);
   ReceiverIndex for_lines(const OutboundBatch& b, OrderKey key);
   void follow_earlier_lines(const SenderQueue& s, OrderKey key, ReceiverIndex home);
@@ -73,6 +78,8 @@ class SenderAffinity {
   std::map<StreamId, Choice> choices_;  // of the open streams that have had messages
   ReceiverIndex latest_ = kNoReceiver;  // chosen for the messages of any stream
   std::map<OrderKey, Moved> moved_;     // at most kPartitions
+  bool moved_changed_ = false;          // since take_moved_keys()
+  std::vector<Instant> keeps_lines_until_ = std::vector<Instant>(state_.peers.size());  // after a GOODBYE
   EarlierLines earlier_{state_};
   std::set<OrderKey> placed_;  // by follow_earlier_lines()
   std::map<SourceIndex, Instant> paused_at_;

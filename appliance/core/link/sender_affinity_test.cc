@@ -206,6 +206,60 @@ TEST(SenderAffinity, lines_return_when_the_earlier_ones_are_at_the_end_of_their_
   EXPECT_EQ(s.write(), at_receiver(own, "[30,40)"));
 }
 
+TEST(SenderAffinity, a_relay_with_a_backlog_keeps_its_lines_during_a_reload) {
+  Logs s(2, true);
+  const size_t own = s.begin();
+  s.ack(own, 1, 0, 10);
+  s.received(own, Goodbye{"the node is stopping"});
+  EXPECT_EQ(s.write(), "");
+  s.pass(2s);
+  s.ready(own);
+  EXPECT_EQ(s.sent(), at_receiver(own, "[10,20)"));
+  s.ack(own, 1, 10, 20);
+  s.received(own, Goodbye{"the node is stopping"});
+  EXPECT_EQ(s.write(), "");
+  s.wait(1 - own, limits::kResumeTimeout);
+  EXPECT_EQ(s.sent(), at_receiver(1 - own, "[20,30)")) << "it has stopped";
+}
+
+TEST(SenderAffinity, lines_do_not_wait_for_a_stopped_receiver_without_a_backlog) {
+  Logs s(2, true);
+  const size_t own = s.begin();
+  s.received(own, Ack{StreamId{1}, {{0, 10}}, {{0, 10}}, 0, {}});
+  s.received(own, Goodbye{"the node is stopping"});
+  EXPECT_EQ(s.write(), at_receiver(1 - own, "[10,20)"));
+}
+
+TEST(SenderAffinity, a_log_continues_after_a_restart_at_the_relay_that_has_its_latest_lines) {
+  Logs before(2, true);
+  const size_t own = before.begin(), other = 1 - own;
+  before.ack(own, 1, 0, 10);
+  EXPECT_FALSE(before.sender().take_moved_keys());
+  before.lose(own);
+  ASSERT_EQ(before.write(), at_receiver(other, "[10,20)"));
+
+  SenderOptions options = defaults(2);
+  options.moved_keys = before.sender().take_moved_keys().value_or(MovedKeys());
+  test::SenderScript s(options);
+  s.sender().add_source({{.stream = StreamId{1}, .settled = 20, .receivers = {"r0", "r1"}, .owned = {}}}, true);
+  s.sender().start(s.now());
+  for (const size_t r : {own, other}) {
+    const Span has = r == own ? Span{0, 10} : Span{10, 20};
+    s.connected(r);
+    s.received(r, Resumed{{{StreamId{1}, has.last, has.last, {}, {}, {}, {}, has.first, {}, {has}}}});
+    s.received(r, Credit{1 << 30});
+  }
+  s.offer(2, 0, 10);
+  s.pass(2s);
+  EXPECT_EQ(s.sent(), at_receiver(other, "[0,10)"));
+  s.received(own, Ack{StreamId{1}, {}, {{0, 10}}, 0, {}});
+  s.received(other, Ack{StreamId{1}, {}, {{10, 20}}, 0, {}});
+  s.received(other, Ack{StreamId{2}, {{0, 10}}, {{0, 10}}, 0, {}});
+  s.offer(2, 10, 20);
+  EXPECT_EQ(s.sent(), at_receiver(own, "[10,20)"));
+  EXPECT_EQ(s.sender().take_moved_keys(), MovedKeys());
+}
+
 TEST(SenderAffinity, an_outage_of_all_connections_moves_no_lines) {
   Logs s(2);
   const size_t own = s.begin();

@@ -38,6 +38,7 @@ class SenderDispatch {
   /// Returns the next time at which waiting batches may be sent without an input.
   Instant dispatch_due() const;
   void pump();
+  SenderAffinity& affinity() { return affinity_; }
 
  private:
   enum class Pick : uint8_t { found, stream_waits, receivers_full };

@@ -1,9 +1,9 @@
 // EarlierLines: the receivers at which events of the sender's earlier runs still wait (docs/balance.md).
 //
-// A relay has a backlog of a log. The operator adds an address, or the sender restarts after a failover, so the home of
-// that log is another relay now. Its new lines would overtake the backlog there. No record tells where a key has been,
-// but each receiver reports the far acknowledgements that it owes. So a key begins among these receivers. Rendezvous
-// hashing selects its former home from any subset that contains it.
+// A relay has a backlog of a log. The operator adds an address, so the home of
+// that log is another relay now. Its new lines would overtake the backlog there. No record tells where its home has
+// been, but each receiver reports the far acknowledgements that it owes. So a key begins among these receivers.
+// Rendezvous hashing selects its former home from any subset that contains it.
 #pragma once
 
 #include <optional>

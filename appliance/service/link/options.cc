@@ -64,6 +64,7 @@ Result<std::unique_ptr<Upstream>> open_link_output(const OutputContext& context,
   }
   PH_TRY(options.far.inherited.load(from.name, store, context.sources));
   PH_TRY(options.far.away.load(from.name, store, context.clock));
+  PH_TRY(options.far.moved_keys.load(from.name, store));
   options.self = context.self;
   options.clock = context.clock;
   options.node_name = context.settings.node.name;

@@ -394,6 +394,7 @@ Upstream::Upstream(UpstreamOptions options, port::Loop& loop, port::Network& net
   sender.strict = options_.range_owners != nullptr;
   sender.strict_before = options_.range_owners && options_.range_owners->strict_before();
   sender.strict_give_up = options_.strict_give_up;
+  sender.moved_keys = options_.far.moved_keys.loaded();
   sender_ = link::Sender::make(std::move(sender), loop_.random());
   for (size_t i = 0; i < options_.addresses.size() * options_.connections; ++i)
     links_.push_back(std::make_unique<Link>(*this, i));
@@ -552,6 +553,7 @@ void Upstream::compare(link::Resumed& answer) {
 void Upstream::apply_effects() {
   for (auto effects = sender_->take_effects(); !effects.empty(); effects = sender_->take_effects())
     for (auto& e : effects) apply(e);
+  if (const auto keys = sender_->take_moved_keys()) options_.far.moved_keys.write(*keys);
 }
 
 void Upstream::apply(link::SenderEffect& effect) {

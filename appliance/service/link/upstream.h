@@ -26,6 +26,7 @@
 #include "service/link/category_parking.h"
 #include "service/link/far_check.h"
 #include "service/link/inherited_positions.h"
+#include "service/link/moved_key_store.h"
 #include "service/link/range_owners.h"
 #include "service/link/remote_interest.h"
 #include "service/link/requester.h"
@@ -67,6 +68,7 @@ struct UpstreamOptions {
   struct Far {
     InheritedPositions inherited;
     AwayTimes away;
+    MovedKeyStore moved_keys;
   };
   Far far;
   RenewedIds* renewed_ids = nullptr;
