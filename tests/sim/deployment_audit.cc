@@ -195,6 +195,9 @@ bool AuditCheck::has_cause(size_t host, std::string_view code) const {
       {"node_id_twice", struck && plan.accident == Accident::clone},
       {"receiver_unreachable", outage},
       {"route_stalled", outage},
+      // Its restored positions are those of a log that the rotation has deleted since.
+      {"source_lines_missed", struck && plan.accident == Accident::rollback_data && host == plan.victim &&
+                                  happened(plan.hosts[host].name + " deletes ")},
       {"spool_full", outage && small_spool},
       {"stream_renewed", struck},
       {"streams_held", outage && small_spool},

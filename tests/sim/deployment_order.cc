@@ -6,6 +6,16 @@
 #include <utility>
 
 namespace ph::sim {
+namespace {
+
+/// A clone sends the lines on its disk as those of its own log. A request of OTLP has a list for each node, and no
+/// order among these lists.
+bool may_be_from_clone(const Stage& stage, const LedgerEvent& line) {
+  return stage.plan.accident == Accident::clone && line.host == stage.plan.victim &&
+         line.at <= stage.hosts.back().disk_since;
+}
+
+}  // namespace
 
 void OrderCheck::count(std::map<std::string, uint64_t>& totals) const {
   for (const auto& [fate, lines] : lines_) totals["order: lines " + fate] += lines;
@@ -25,6 +35,8 @@ std::optional<std::string> OrderCheck::check(ByteView arrived, size_t destinatio
       ++lines_["in order"];
     } else if (all.at(n) > own.at(n)) {
       ++lines_["that are also at another machine"];
+    } else if (to.kind == TargetKind::otlp && may_be_from_clone(stage_, line)) {
+      ++lines_["that a clone may have sent under its name"];
     } else if (const char* const excuse = excuse_of(n, newer, destination)) {
       ++lines_[std::string("late and ") + excuse];
     } else {

@@ -222,6 +222,17 @@ TEST(Deployments, seeds_of_the_sample_that_once_failed) {
       68000731,  // an event that a resumed origin has forgotten stands in for one that it drops
       67001218,  // a compressed rotation is deleted just before a reload, while its lines wait
       67001583,  // the same before a restart
+      65000679,  // a receiver reloads while its server is unreachable
+      66000213,  // a relay with a backlog reloads
+      66000506,  // the same
+      66001533,  // an edge loses power after a failover, while both relays have a backlog of its log
+      67000639,  // the clock is set back between two source files, while the agent is stopped
+      65000382,  // the program of a clone continues in the source files of its original
+      66001889,  // an OTLP request has lines of a node and of its clone
+      67001795,  // the data of an edge is rolled back to a position in a log that has been deleted
+      67001956,  // the same
+      68001707,  // the same
+      70000784,  // the files of a log take different connections to an LSD server
   };
   std::map<std::string, uint64_t> totals;
   for (const uint64_t seed : kSeeds)

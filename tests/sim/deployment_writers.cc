@@ -7,6 +7,7 @@
 
 #include <algorithm>
 #include <map>
+#include <utility>
 
 #include "base/compression.h"
 #include "sim/deployment_excuses.h"
@@ -23,7 +24,7 @@ class FileWriter : public EventProducer {
  protected:
   void write(const std::string& path, uint64_t lines) {
     const std::string directory = path.substr(0, path.rfind('/'));
-    const bool makes_directory = !files.exists(directory);
+    const bool makes_directory = !files.exists(directory), makes_file = !files.exists(path);
     for (; lines > 0; --lines) {
       const size_t event = stage.produce(host, kind);
       files.append(path, (kind == InputKind::pods ? "2026-09-21T10:00:00.000000000Z stdout F " : "") +
@@ -31,6 +32,8 @@ class FileWriter : public EventProducer {
       stage.ledger.acknowledge(event);
       stage.ledger.set_log(event, directory);
     }
+    // MemoryFiles leaves this out, unlike a real file system.
+    if (makes_file) files.inode(directory)->modified_ns = files.inode(path)->birth_ns;
     announce(path);
     if (makes_directory && stage.world.default_timers) announce(directory);  // otherwise a rescan has to find it
   }
@@ -53,12 +56,19 @@ class SpoolWriter final : public FileWriter {
   using FileWriter::FileWriter;
   void produce() override {
     if (random.chance(0.2) && !stage.plan.long_files) ++file_;
-    write(fmt::format("/in/spool/2026{:06}.log", file_), 1 + random.below(3));
+    // On a cloned disk, the program continues behind the files of its original.
+    if (const Instant since = stage.hosts[host].disk_since; std::exchange(disk_since_, since) != since)
+      for (const std::string& other : files_below(files, "/in/spool/"))
+        while (path() < other) ++file_;
+    write(path(), 1 + random.below(3));
   }
   void continue_with(const EventProducer& later) override { file_ = dynamic_cast<const SpoolWriter&>(later).file_; }
 
  private:
+  std::string path() const { return fmt::format("/in/spool/2026{:06}.log", file_); }
+
   uint64_t file_ = 0;
+  Instant disk_since_{};
 };
 
 class LogWriter final : public FileWriter {
