@@ -25,15 +25,6 @@ bool is_progress(const Frame& frame) {
   return std::holds_alternative<Resumed>(frame) || std::holds_alternative<Credit>(frame);
 }
 
-/// Returns the end of the positions that the node behind `r` can have, over all connections to it.
-uint64_t known_below(const SenderState& state, ReceiverIndex r, const SenderQueue& s) {
-  uint64_t below = 0;
-  for (size_t other = 0; other < state.peers.size(); ++other)
-    if (other == r || state.peers[other].node == state.peers[r].node)
-      below = std::max({below, s.use[other].sent_below, s.use[other].known_below});
-  return below;
-}
-
 SenderQueue& open(SenderState& state, SenderRangeOwners& range_owners, SourceIndex source, const SenderStream& stream) {
   auto [it, fresh] = state.streams.try_emplace(stream.stream);
   PH_ASSERT(fresh, "a stream belongs to one source of an upstream");
@@ -113,7 +104,6 @@ class SenderCore final : public Sender {
 
  private:
   void finish();
-  void on(ReceiverIndex r, const Ack& ack);
 
   SenderState state_;
   SenderPartitions partitions_{state_};
@@ -178,7 +168,7 @@ void SenderCore::received(ReceiverIndex receiver, const Frame& frame, Instant no
   peer.received_at = now;
   if (is_progress(frame)) peer.progress_at = now;
   if (const auto* ack = std::get_if<Ack>(&frame)) {
-    on(receiver, *ack);
+    connections_.on_ack(receiver, *ack);
   } else if (const auto* credit = std::get_if<Credit>(&frame)) {
     flow_.on_credit(receiver, *credit);
   } else if (const auto* resumed = std::get_if<Resumed>(&frame)) {
@@ -198,33 +188,6 @@ void SenderCore::received(ReceiverIndex receiver, const Frame& frame, Instant no
     connections_.drop(receiver, "a frame that only a sender sends");
   }
   finish();
-}
-
-void SenderCore::on(ReceiverIndex r, const Ack& ack) {
-  SenderQueue* s = state_.find(ack.stream);
-  if (!s) return;  // closed or renewed in the meantime
-  uint64_t below = known_below(state_, r, *s);
-  auto known = [&](const auto& range) { return range.last <= below || range.last <= s->settled; };
-  if (!std::all_of(ack.accepted.begin(), ack.accepted.end(), known) ||
-      !std::all_of(ack.rejects.begin(), ack.rejects.end(), known) ||
-      !std::all_of(ack.far.begin(), ack.far.end(), known))
-    return connections_.drop(r, "acknowledged what was never sent");
-  state_.peers[r].retry_delay = state_.options.probe_min;
-  for (const Reject& reject : ack.rejects) window_.note_reject(*s, reject);
-  for (const Span& span : ack.accepted) window_.cover(*s, span.first, span.last);
-  for (const Span& span : ack.far) {
-    s->far_ranges.acked.add(span.first, span.last);
-    s->far_ranges.unreported.add(span.first, span.last);
-  }
-  for (uint64_t attempt : ack.staged) range_owners_.staged(r, *s, attempt);
-  s->duplicates += ack.duplicates;
-  if (!ack.accepted.empty() || !ack.staged.empty()) {
-    s->use[r].vain_holds = 0;
-    if (std::exchange(s->use[r].probing, false)) schedule_.activate(*s);
-  }
-  window_.mark_dirty(*s);
-  connections_.check_answers(r);
-  connections_.limit_span(*s);
 }
 
 void SenderCore::durable(SourceIndex, StreamId stream, ReceiverIndex receiver, Instant now) {

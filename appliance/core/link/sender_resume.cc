@@ -22,6 +22,15 @@ uint64_t far_owed_from(const SenderQueue& s) {
   return std::min(owed_from, highest);  // a receiver with a restored disk owes nothing for the events that it has lost
 }
 
+/// Returns the end of the positions that the node behind `r` can have, over all connections to it.
+uint64_t known_below(const SenderState& state, ReceiverIndex r, const SenderQueue& s) {
+  uint64_t below = 0;
+  for (size_t other = 0; other < state.peers.size(); ++other)
+    if (other == r || state.peers[other].node == state.peers[r].node)
+      below = std::max({below, s.use[other].sent_below, s.use[other].known_below});
+  return below;
+}
+
 }  // namespace
 namespace {
 
@@ -222,6 +231,33 @@ void SenderConnections::limit_span(SenderQueue& s) {
 
 bool SenderConnections::is_renewed(StreamId stream) const {
   return renewed_.contains(stream);
+}
+
+void SenderConnections::on_ack(ReceiverIndex r, const Ack& ack) {
+  SenderQueue* s = state_.find(ack.stream);
+  if (!s) return;  // closed or renewed in the meantime
+  uint64_t below = known_below(state_, r, *s);
+  auto known = [&](const auto& range) { return range.last <= below || range.last <= s->settled; };
+  if (!std::all_of(ack.accepted.begin(), ack.accepted.end(), known) ||
+      !std::all_of(ack.rejects.begin(), ack.rejects.end(), known) ||
+      !std::all_of(ack.far.begin(), ack.far.end(), known))
+    return drop(r, "acknowledged what was never sent");
+  state_.peers[r].retry_delay = state_.options.probe_min;
+  for (const Reject& reject : ack.rejects) window_.note_reject(*s, reject);
+  for (const Span& span : ack.accepted) window_.cover(*s, span.first, span.last);
+  for (const Span& span : ack.far) {
+    s->far_ranges.acked.add(span.first, span.last);
+    s->far_ranges.unreported.add(span.first, span.last);
+  }
+  for (uint64_t attempt : ack.staged) range_owners_.staged(r, *s, attempt);
+  s->duplicates += ack.duplicates;
+  if (!ack.accepted.empty() || !ack.staged.empty()) {
+    s->use[r].vain_holds = 0;
+    if (std::exchange(s->use[r].probing, false)) schedule_.activate(*s);
+  }
+  window_.mark_dirty(*s);
+  check_answers(r);
+  limit_span(*s);
 }
 
 void SenderConnections::on_hold(ReceiverIndex r, const Hold& hold) {

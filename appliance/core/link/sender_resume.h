@@ -44,6 +44,7 @@ class SenderConnections {
   bool awaits_answer(ReceiverIndex r) const;
   /// Lets a stream go on whose unanswered lines keep it from settling. Call it when it has got or acknowledged batches.
   void limit_span(SenderQueue& s);
+  void on_ack(ReceiverIndex r, const Ack& ack);
   void on_hold(ReceiverIndex r, const Hold& hold);
   void on_release(ReceiverIndex r, const Release& release);
   void set_heartbeat(ReceiverIndex r, Duration interval) { timing_[r].heartbeat = interval; }
