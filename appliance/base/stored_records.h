@@ -156,6 +156,8 @@ inline constexpr Kind kKinds[] = {
     {"inherited_positions", keys("u/far/"), version(1), "0.3.0", skip, skip},
     {"away_times", keys("u/away/"), version(1), "0.5.0", skip, skip},
     {"moved_keys", keys("u/moved/"), version(1), "0.5.0", skip, skip},
+    {"letter_debt", keys("u/debt/"), version(1), "0.5.0", skip, skip},
+    {"letter_copy", keys("u/letter/"), version(1), "0.5.0", skip, skip},
     {"far_losses", keys("u/lost/"), kNoVersion, "0.3.0", accept, accept},
     {"renewed_ids", keys("u/renewed"), version(1), "0.3.0", skip, skip},
     {"commands", keys("u/commands/"), version(1), "0.3.0", count, fail},

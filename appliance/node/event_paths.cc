@@ -4,6 +4,7 @@
 
 #include "core/settings/spool_copies.h"
 #include "node/audit_wiring.h"
+#include "node/letter_wiring.h"
 #include "node/mirrored_logs.h"
 #include "node/options.h"
 #include "node/queue_decisions.h"
@@ -57,6 +58,7 @@ Result<> EventPaths::open(const std::string& queue_decisions) {
   PH_TRY(open_files());
   PH_TRY(carry_out_queue_decisions(queue_decisions, settings_, routes_, ports_.files, ports_.store, *books_));
   PH_TRY(hand_over_spare_copies(settings_, ports_.files, ports_.store));
+  PH_TRY(hand_over_letter_copies(settings_, ports_.store));
   PH_ASSIGN(queues_, RouteQueues::open(settings_, ports_, storage_, *books_));
   PH_TRY(open_agent());
   PH_ASSIGN(interest_, Interest::open(settings_, routes_, ports_, storage_.committer()));
@@ -238,6 +240,9 @@ Result<> EventPaths::connect(const BrokerSide& broker, EventTls tls, LineInputs&
                                          .commands = targets_->commands(),
                                          .statements = statements_.get()}));
   }
+  queues_->on_letter = [this](const std::string& log, link::Range records, const port::DeadLetter& letter) {
+    if (receiver_) receiver_->set_aside(log, records, letter);
+  };
   // Now that all that wait for it exist: a queue reports at once what a crash may have kept from them.
   queues_->on_far([this](const std::string& log, link::Range records) {
     if (receiver_) receiver_->far_reached(log, records);

@@ -90,20 +90,22 @@ Result<std::unique_ptr<Receiver>> Receiver::open(const ReceiverContext& context)
   std::unique_ptr<Receiver> out(new Receiver);
   if (context.settings.receiver && !context.settings.receiver->link.empty()) {
     PH_ASSIGN(auto link,
-              relay::LinkInput::open(of_inputs, {.files = ports.files,
-                                                 .seen = context.seen,
-                                                 .reports = context.storage.reports(),
-                                                 .gateways = context.storage.gateways(),
-                                                 .interest = context.interest,
-                                                 .tls = context.tls.receiver ? context.tls.receiver : context.tls.links,
-                                                 .incarnation = context.incarnation,
-                                                 .segment_bytes = ports.machine.segment_bytes,
-                                                 .desk = &context.storage.desk(),
-                                                 .tallies = context.tallies,
-                                                 .commands = context.commands,
-                                                 .clock = &context.storage.clock(),
-                                                 .former_routes = former_routes(context),
-                                                 .statements = context.statements}));
+              relay::LinkInput::open(of_inputs,
+                                     {.files = ports.files,
+                                      .seen = context.seen,
+                                      .reports = context.storage.reports(),
+                                      .gateways = context.storage.gateways(),
+                                      .interest = context.interest,
+                                      .tls = context.tls.receiver ? context.tls.receiver : context.tls.links,
+                                      .incarnation = context.incarnation,
+                                      .segment_bytes = ports.machine.segment_bytes,
+                                      .desk = &context.storage.desk(),
+                                      .tallies = context.tallies,
+                                      .commands = context.commands,
+                                      .clock = &context.storage.clock(),
+                                      .former_routes = former_routes(context),
+                                      .statements = context.statements,
+                                      .letters_wait = std::bind_front(&RouteQueues::letters_wait, &context.queues)}));
     out->link_ = link.get();
     out->inputs_.push_back(std::move(link));
   }
@@ -127,6 +129,10 @@ void Receiver::set_peers(const settings::Receiver& from) {
 
 void Receiver::far_reached(const std::string& log, link::Range records) {
   if (link_) link_->intake().far_reached(log, records);
+}
+
+void Receiver::set_aside(const std::string& log, link::Range records, const port::DeadLetter& letter) {
+  if (link_) link_->intake().set_aside(log, records, letter);
 }
 
 std::vector<commit::Participant*> Receiver::participants() {

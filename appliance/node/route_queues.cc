@@ -213,6 +213,9 @@ Result<std::unique_ptr<spool::ParkingSource>> RouteQueues::open_source(spool::Lo
   options.wants_far = options.wants_far || options.link;
   options.relays = has_link_;
   options.on_spare = [this] { on_spare(); };
+  options.on_letter = [this, &log](link::Range records, const port::DeadLetter& letter) {
+    on_letter(log.name(), records, letter);
+  };
   if (!options.spares)
     options.first_awaited = [](uint64_t from) { return from; };
   else if (has_link_)
@@ -363,6 +366,19 @@ const RetryQueue* RouteQueues::retry_queue(const std::string& route, const std::
 spool::SegmentLog* RouteQueues::retry_log(const std::string& route, const std::string& target) const {
   const RetryQueue* const queue = retry_queue(route, target);
   return queue ? queue->log.get() : nullptr;
+}
+
+/// A letter is always in one of these places: it enters the next one before it leaves the previous one.
+bool RouteQueues::letters_wait(const std::string& route) const {
+  dead_letter::DeadLetterFiles& files = storage_.dead_letters();
+  if (!files.counted()) ports_.disk.run([&files] { files.count_next_file(); }, [] {});
+  const auto has_letters = [&](spool::ParkingSource* source) {
+    if (source->route() == route && source->queues().keeps_letters()) return true;
+    const spool::SegmentLog& log = source->queues().context().log;
+    return log.name().starts_with(route + "~") &&
+           (source->main().far() < log.durable_end() || !source->queues().all().empty());
+  };
+  return !files.counted() || files.letters()[route] > 0 || std::ranges::any_of(sources(), has_letters);
 }
 
 void RouteQueues::on_far(const std::function<void(const std::string& log, link::Range records)>& reached) const {

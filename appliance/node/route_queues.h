@@ -80,6 +80,12 @@ class RouteQueues {
   /// for the known ones, and whenever further ones are.
   void on_far(const std::function<void(const std::string& log, link::Range records)>& reached) const;
 
+  /// Returns true while the route may have dead letters, or retried ones that are not at the end of their path.
+  bool letters_wait(const std::string& route) const;
+
+  /// Runs when an event among these records of a log has become a dead letter.
+  std::function<void(const std::string& log, link::Range records, const port::DeadLetter&)> on_letter =
+      [](const std::string&, link::Range, const port::DeadLetter&) {};
   /// Runs when a log has got further spare copies.
   std::function<void()> on_spare = [] {};
   /// Lowers the size of new segments, because spare copies are freed by whole segments.

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <span>
 
+#include "node/letter_wiring.h"
 #include "node/retained_wiring.h"
 #include "service/bridge/bridge_queue.h"
 #include "service/bridge/options.h"
@@ -173,9 +174,10 @@ void Targets::open_mqtt(const TargetsContext& context) {
 
 Result<> Targets::open_link(const settings::Upstream& from, const TargetsContext& context) {
   PH_ASSIGN(auto upstream,
-            relay::open_link_output(output_context(from, context, new_network(context.ports), *renewed_ids_),
-                                    context.incarnation, context.interest.remote(),
-                                    context.interest.categories_of(from.name)));
+            relay::open_link_output(
+                output_context(from, context, new_network(context.ports), *renewed_ids_), context.incarnation,
+                context.interest.remote(), context.interest.categories_of(from.name),
+                letter_options(from.name, sources_of(from.name, context), context.ports, context.storage)));
   PH_ASSIGN(auto inbox, open_inbox(from, context, *commands_, *retained_));
   upstream->use_commands(*commands_, inbox.get());
   // A relay may be lost with retained values, while the link to the next one is open already.

@@ -172,7 +172,8 @@ def test_dead_letters_wait_until_an_operator_decides(net, request, verb):
     has_row([dc], state="complete", arrived=int(verb == "retry"), intact=verb == "retry", waiting=[])
 
 
-def test_dead_letters_on_a_lost_disk_are_not_complete(net):
+@pytest.mark.parametrize("copies", ["kept", "given up"])
+def test_dead_letters_on_a_lost_disk_are_not_complete(net, copies):
     dc = net.node("dc", receiver={"categories_max": 1}, routes=[{"name": "all", "to": ["files"]}])
     relay = net.relay("relay", [dc])
     edge = net.edge("edge", [relay])
@@ -189,8 +190,15 @@ def test_dead_letters_on_a_lost_disk_are_not_complete(net):
     has_second(state="on_the_way", dropped=10)
     relay.kill()
     shutil.rmtree(relay.data)
+    if copies == "given up":
+        reload(edge, changed(edge.tables, {"upstream": {"name": "other"}, "route": {"name": "other", "to": ["other"]}}))
     relay.start()
-    has_second(state="unknown", unknown=10, dropped=0)
+    if copies == "given up":
+        return has_second(state="unknown", unknown=10, dropped=0)
+    has_second(state="on_the_way", unknown=0, dropped=10)
+    reload(dc, changed(dc.tables, {"receiver": {"categories_max": 10}}))
+    letters(relay, "retry")
+    has_second(state="complete", arrived=10, dropped=0)
 
 
 @pytest.mark.parametrize("before_the_retry", ["further messages", "restart"])

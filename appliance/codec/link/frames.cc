@@ -185,8 +185,9 @@ Type put(std::string& out, const Resumed& f) {
       put_range(out, staged.first, staged.last);
     }
   }
+  const bool dead = std::ranges::any_of(f.streams, [](const auto& s) { return !s.dead.empty(); });
   const bool more =
-      std::ranges::any_of(f.streams, [](const auto& s) { return s.checkpoint.end > 0 || !s.owed.empty(); });
+      dead || std::ranges::any_of(f.streams, [](const auto& s) { return s.checkpoint.end > 0 || !s.owed.empty(); });
   if (more || std::ranges::any_of(f.streams, [](const Resumed::Stream& s) { return s.far_owed_from > 0; }))
     for (const Resumed::Stream& s : f.streams) put_varint(out, s.far_owed_from);
   if (!more) return Type::resumed;
@@ -194,6 +195,8 @@ Type put(std::string& out, const Resumed& f) {
     put_checkpoint(out, s.checkpoint);
     put_spans(out, s.owed);
   }
+  if (dead)
+    for (const Resumed::Stream& s : f.streams) put_spans(out, s.dead);
   return Type::resumed;
 }
 Type put(std::string& out, const Events& f) {
@@ -218,6 +221,7 @@ Type put(std::string& out, const Ack& f) {
   put_varint(out, f.duplicates);
   put_rejects(out, f.rejects);
   put_attempts(out, f.staged);
+  if (!f.dead.empty()) put_spans(out, f.dead);
   return Type::ack;
 }
 Type put(std::string& out, const Credit& f) {
@@ -468,6 +472,8 @@ void get(Reader& r, Resumed& f, bool& good) {
     s.checkpoint = get_checkpoint(r);
     get_spans(r, s.owed, good);
   }
+  if (r.at_end()) return;
+  for (Resumed::Stream& s : f.streams) get_spans(r, s.dead, good);
 }
 void get(Reader& r, Events& f, bool& good) {
   f.stream = get_stream(r);
@@ -496,6 +502,7 @@ void get(Reader& r, Ack& f, bool& good) {
   f.duplicates = r.varint();
   get_rejects(r, f.rejects, good);
   get_attempts(r, f.staged, good);
+  if (good && r.ok() && !r.at_end()) get_spans(r, f.dead, good);
 }
 void get(Reader& r, Credit& f, bool&) {
   f.bytes = r.varint();

@@ -145,6 +145,7 @@ struct Resumed {
     uint64_t far_owed_from = 0;
     Checkpoint checkpoint{};
     std::vector<Span> owed{};  // wait at this receiver for the end of their path
+    std::vector<Span> dead{};  // as in ACK, also for positions that a later ACK reports as far
     // Not on the wire: the sender's driver sets it if its source has compared the checkpoint.
     std::optional<bool> same_content{};
     bool operator==(const Stream&) const = default;
@@ -178,6 +179,7 @@ struct Ack {
   uint64_t duplicates = 0;       // events in `accepted` that the receiver already had
   std::vector<Reject> rejects;   // permanent; also listed in accepted
   std::vector<uint64_t> staged;  // attempts: durable here, not published
+  std::vector<Span> dead{};      // a part of `far` that has become dead letters here. Release 0.4.0 ignores it
   bool operator==(const Ack&) const = default;
 };
 /// Total bytes of EVENTS frames (header and body, uncompressed) that the sender may send on this connection, at least 8

@@ -351,15 +351,24 @@ class Comparison {
     return origin.sent + origin.queued + sum(origin.drops);
   }
 
-  /// Dead letters that waited on a lost disk are gone although nobody has removed them, unless they were retried.
+  /// Returns the dead letters that waited on a lost disk. Nobody has removed them, so they are no drop. Their sender
+  /// may have sent them again.
+  static uint64_t lost_letters(const Coverage::Step& step) {
+    const Drops& drops = step.hop->drops;
+    return step.gone && drops.size() > kDeadLetterPolicy ? std::min(drops[kDeadLetterPolicy], step.hop->dead_letters)
+                                                         : 0;
+  }
+
   void add_drops_of(const Coverage::Step& step, uint64_t& rest) {
     Drops drops = step.hop->drops;
-    if (step.gone && drops.size() > kDeadLetterPolicy) {
-      const uint64_t letters = take_from(rest, take_from(drops[kDeadLetterPolicy], step.hop->dead_letters));
-      row_.unknown += letters;
-      if (letters > 0) row_.reason = "dead letters waited at " + step.hop->name + ", which was replaced or removed";
-    }
+    if (const uint64_t letters = lost_letters(step); letters > 0) drops[kDeadLetterPolicy] -= letters;
     add_drops(row_, step.hop->name, drops, rest);
+  }
+
+  void add_lost_letters_of(const Coverage::Step& step, uint64_t& rest) {
+    const uint64_t letters = take_from(rest, lost_letters(step));
+    row_.unknown += letters;
+    if (letters > 0) row_.reason = "dead letters waited at " + step.hop->name + ", which was replaced or removed";
   }
 
   /// A restored origin counts 34 events, although it has sent 41, and a later relay has dropped 16 of them. If the
@@ -377,6 +386,7 @@ class Comparison {
   ///   explanation                                                       column
   ///   a node on the path has dropped them by a policy                   dropped
   ///   they are queued at a node on the path                             on_the_way; unknown at a replaced origin
+  ///   they were dead letters on a lost disk                             unknown
   ///   they were merged with their duplicates                            arrived
   ///   a share of the events cannot be followed                          unknown
   ///   the routes did not lead here at the time                          elsewhere
@@ -407,6 +417,7 @@ class Comparison {
       row_.unknown += stranded ? queued : 0;
       if (!stranded && !step.gone) add_waiting(row_, step.hop->name, queued, step.hop->dead_letters);
     }
+    for (const Coverage::Step& step : coverage_.steps) add_lost_letters_of(step, rest);
     for (const View* view : coverage_.views) add_stored(row_, *view);
     row_.arrived += take_from(rest, merged());
     fill_unknown(rest);

@@ -34,6 +34,8 @@ struct UpstreamStatus {
   uint64_t renewed = 0;
   uint64_t looped = 0;
   uint64_t resent = 0;
+  uint64_t letter_copy_bytes = 0;
+  uint64_t letter_copies_freed = 0;
 
   /// Returns true if each receiver that was tried has failed, and none is ready. At the start an answer is awaited.
   bool unreachable() const {
@@ -59,6 +61,10 @@ struct UpstreamStatus {
       PH_METRIC(looped, {"upstream_looped_events_total", "Events not sent because a receiver has had them."}),
       PH_METRIC(resent, {"upstream_resent_events_total",
                          "Events sent again, because a receiver lost them before the end of their path."}),
+      PH_METRIC(letter_copy_bytes,
+                {"upstream_letter_copy_bytes", "Size of the copies of events that are dead letters at a receiver."}),
+      PH_METRIC(letter_copies_freed, {"upstream_letter_copies_freed_total",
+                                      "Batches of these copies that were given up for lack of space."}),
   };
 };
 static_assert(all_declared<UpstreamStatus>(offsetof(UpstreamStatus, unacked_events)));

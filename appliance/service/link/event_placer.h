@@ -20,6 +20,7 @@
 #include "service/events/intake_totals.h"
 #include "service/events/seen_events.h"
 #include "service/link/category_shares.h"
+#include "service/link/letter_debts.h"
 #include "service/link/parked_origins.h"
 #include "service/link/peers.h"
 #include "service/link/pending_far_acks.h"
@@ -50,6 +51,7 @@ struct IntakeOptions {
   port::TallySink* tallies = nullptr;
   std::vector<FormerRoute> former_routes{};
   EntryFilters* filters = nullptr;  // null: there are none
+  LetterDebts::LettersWait letters_wait = [](const std::string&) { return false; };
 };
 
 /// A gap marker: events that a sender will never send, with the reason.

@@ -15,9 +15,10 @@ constexpr size_t kStreamsPerInterval = 1000;
 
 }  // namespace
 
-FarCheck::FarCheck(Options options, link::Sender& sender, port::Loop& loop)
+FarCheck::FarCheck(Options options, link::Sender& sender, LetterCopies& letters, port::Loop& loop)
     : options_(std::move(options)),
       sender_(sender),
+      letters_(letters),
       loop_(loop),
       connections_(options_.addresses.size() * options_.connections, Connection{.down_since = loop.now()}),
       addresses_(options_.addresses.size()),
@@ -84,9 +85,17 @@ bool FarCheck::awaits_receiver() const {
   return std::ranges::any_of(connections_, [](const Connection& c) { return c.unanswered > 0; });
 }
 
+std::map<StreamId, link::FarWait> FarCheck::far_waits() const {
+  std::map<StreamId, link::FarWait> out = sender_.far_waits();
+  for (auto& [stream, positions] : letters_.waits())
+    out[stream] = {kLetters, std::move(positions), std::vector<uint64_t>(connections_.size(), UINT64_MAX),
+                   UINT64_MAX - out.size()};
+  return out;
+}
+
 void FarCheck::begin() {
   if (!has_receiver()) return;
-  unclaimed_ = sender_.far_waits();
+  unclaimed_ = far_waits();
   for (size_t i = 0; i < addresses_.size() && !unclaimed_.empty(); ++i)
     addresses_[i].long_gone = !any_of_address(i, &Connection::up) &&
                               options_.away.away_for(options_.addresses[i], loop_.now()) >= options_.spare_gone_after &&
@@ -119,9 +128,14 @@ bool FarCheck::take(size_t connection, const link::Resumed& answer) {
     const auto it = unclaimed_.find(reported.stream);
     if (it == unclaimed_.end()) continue;
     link::RangeSet& positions = it->second.positions;
-    for (const link::Span& span : reported.far)
+    for (const link::Span& span : reported.dead)
       for (const link::Range& r : positions.within(span.first, span.last))
+        options_.dead(reported.stream, {{r.first, r.last}});
+    for (const link::Span& span : reported.far)
+      for (const link::Range& r : positions.within(span.first, span.last)) {
         sender_.far_reached(reported.stream, r, loop_.now());
+        letters_.reached(reported.stream, r);
+      }
     for (const link::Span& span : reported.owed) positions.remove(span.first, span.last);
   }
   return true;
@@ -144,14 +158,14 @@ void FarCheck::conclude() {
   for (Connection& c : connections_) c.checked = c.checked || c.in_check;
   const auto unclaimed = std::exchange(unclaimed_, {});
   std::map<StreamId, link::FarWait> waits;
-  if (!unclaimed.empty() && std::ranges::any_of(connections_, &Connection::answered)) waits = sender_.far_waits();
+  if (!unclaimed.empty() && std::ranges::any_of(connections_, &Connection::answered)) waits = far_waits();
   std::map<link::SourceIndex, bool> awaited;
   std::map<uint64_t, StreamId> lost;  // oldest first, because each rotation of a log is a stream
   bool may_rest = !waits.empty();     // all events are spare copies, and have a receiver that owes them
   for (auto& [stream, wait] : waits) {
     const auto it = unclaimed.find(stream);
     if (it == unclaimed.end()) continue;
-    if (!awaited.contains(wait.source)) awaited[wait.source] = options_.awaited(wait.source);
+    if (!awaited.contains(wait.source)) awaited[wait.source] = wait.source != kLetters && options_.awaited(wait.source);
     for (const link::Range& r : it->second.positions.missing(0, UINT64_MAX)) wait.positions.remove(r.first, r.last);
     may_rest = may_rest && wait.positions.empty() && !awaited[wait.source];
     if (!awaited[wait.source]) spare_absent(wait);

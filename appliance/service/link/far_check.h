@@ -5,6 +5,7 @@
 
 #include <algorithm>
 #include <functional>
+#include <limits>
 #include <map>
 #include <memory>
 #include <optional>
@@ -14,6 +15,7 @@
 #include "core/link/sender.h"
 #include "port/loop.h"
 #include "service/link/away_times.h"
+#include "service/link/letter_copies.h"
 
 namespace ph::relay {
 
@@ -26,6 +28,8 @@ class FarCheck {
   static constexpr Duration kSpareIntervalMax = 15min;
   static constexpr size_t kStreamsAsked = 32;  // in one RESUME
 
+  static constexpr link::SourceIndex kLetters = std::numeric_limits<link::SourceIndex>::max();  // FarWait::source
+
   struct Options {
     std::vector<std::string> addresses;
     size_t connections = 1;       // to each address
@@ -36,8 +40,9 @@ class FarCheck {
     std::function<bool(link::SourceIndex)> awaited{};  // port::EventSource::awaits_far()
     std::function<void(size_t connection, const link::Resume&)> send{};
     std::function<void(StreamId, const link::FarWait&)> lost{};
+    std::function<void(StreamId, const std::vector<link::Span>&)> dead{};  // runs before their far acknowledgement
   };
-  FarCheck(Options options, link::Sender& sender, port::Loop& loop);
+  FarCheck(Options options, link::Sender& sender, LetterCopies& letters, port::Loop& loop);
 
   /// The connection has resumed.
   void connected(size_t connection);
@@ -68,12 +73,14 @@ class FarCheck {
   bool write_off_unreachable();
   bool awaits_receiver() const;
   void spare_absent(link::FarWait& wait) const;
+  std::map<StreamId, link::FarWait> far_waits() const;
   void begin();
   void ask(size_t connection);
   void conclude();
 
   Options options_;
   link::Sender& sender_;
+  LetterCopies& letters_;
   port::Loop& loop_;
   std::vector<Connection> connections_;
   std::vector<Address> addresses_;

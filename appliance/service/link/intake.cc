@@ -74,6 +74,7 @@ Intake::Intake(IntakeOptions options, port::Loop& loop, port::KeyedStore& store,
       committer_(committer),
       sink_(sink),
       far_acks_(store),
+      letters_(loop, store, options_.letters_wait, options_.stream_ttl),
       placer_(options_, loop, sink, far_acks_),
       streams_(link::ReceiverStreams::make(options_.far_ranges_max)),
       holds_(options_, placer_, *streams_, sink),
@@ -105,6 +106,7 @@ Result<> Intake::load() {
   PH_TRY(std::move(loaded));
   for (const auto& [key, position] : far_owed) streams_->owe_far(key, position);
   PH_TRY(totals_.load(store_));
+  PH_TRY(letters_.load());
   sweep_->start(kSweepInterval, [this] { sweep_idle(); });
   return {};
 }
@@ -117,6 +119,7 @@ link::Resumed::Stream Intake::resume(const link::StreamKey& key, uint64_t settle
   out.far_owed_from = std::min(streams_->far_owed_from(key), settled);
   out.checkpoint = latest;
   out.owed = far_acks_.owed(key);
+  letters_.answer(key.sender, out);
   return out;
 }
 
@@ -389,7 +392,15 @@ void Intake::far_reached(const std::string& route, link::Range records) {
                      });
 }
 
+void Intake::set_aside(const std::string& log, link::Range records, const port::DeadLetter& letter) {
+  const auto block = event::decode_header(letter.block.view());
+  if (!block) return;
+  for (const auto& [key, positions] : far_acks_.positions_of(log, records, block->id))
+    letters_.add(letter.route, key.sender, key.stream, positions);
+}
+
 void Intake::sweep_idle() {
+  letters_.sweep();
   auto before = loop_.wall_now() - std::chrono::duration_cast<std::chrono::milliseconds>(options_.stream_ttl);
   for (const link::StreamKey& key : streams_->idle_since(before)) {
     if (sessions_.any(key)) continue;

@@ -24,6 +24,7 @@
 #include "base/limits.h"
 #include "codec/link/frames.h"
 #include "core/link/receiver_streams.h"
+#include "port/dead_letters.h"
 #include "port/keyed_store.h"
 #include "port/loop.h"
 #include "service/events/intake_totals.h"
@@ -100,6 +101,9 @@ class Intake : public commit::Participant {
   /// These records of the route are durable at the end of the path. Informs the senders; those with ack = "far"
   /// after this is durable here. Call it at the start as well, for messages that a crash prevented.
   void far_reached(const std::string& route, link::Range records);
+  /// An event among these records of a log has become a dead letter. Call it before their far_reached().
+  void set_aside(const std::string& log, link::Range records, const port::DeadLetter& letter);
+  const LetterDebts& letters() const { return letters_; }
   /// Writes the changes that wait for another commit, and delays no later ones. Call it before an orderly end.
   void finish() { spare_acks_.finish(); }
 
@@ -139,6 +143,7 @@ class Intake : public commit::Participant {
   commit::Committer& committer_;
   chunk::FilesSink* sink_;
   PendingFarAcks far_acks_;
+  LetterDebts letters_;
   EventPlacer placer_;
   std::unique_ptr<link::ReceiverStreams> streams_;
   HoldCheck holds_;

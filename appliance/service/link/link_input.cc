@@ -76,7 +76,8 @@ Result<> LinkInput::open_intake(const InputContext& context, const Parts& parts)
                         .name = context.settings.node.name,
                         .tallies = parts.tallies,
                         .former_routes = parts.former_routes,
-                        .filters = &context.filters};
+                        .filters = &context.filters,
+                        .letters_wait = parts.letters_wait};
   intake_ = std::make_unique<Intake>(std::move(options), context.loop, context.store, context.committer, context.files);
   return intake_->load();
 }
@@ -137,6 +138,10 @@ std::vector<MetricValue> LinkInput::metrics() const {
   add("adopted",
       {"receiver_adopted_total", "Events stored as events of their relay, for lack of a statement of their origin."},
       intake_->adopted());
+  add("letters_without_copy",
+      {"receiver_letters_without_copy_total",
+       "Dead letters whose sender keeps no copy, because too many streams have some."},
+      intake_->letters().untold());
   add("streams", {"receiver_streams", "Streams of all senders."}, intake_->streams());
   add("held_streams", {"receiver_paused_streams", "Streams whose events are not accepted now."},
       intake_->sessions().held_streams());

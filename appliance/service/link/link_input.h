@@ -38,6 +38,7 @@ class LinkInput final : public Input {
     const ElapsedClock* clock = nullptr;
     std::vector<FormerRoute> former_routes{};
     Statements* statements = nullptr;
+    LetterDebts::LettersWait letters_wait{};
   };
   /// Requires `receiver.link`. Errors: of the store, file.*, net.bad_address.
   static Result<std::unique_ptr<LinkInput>> open(const InputContext& context, const Parts& parts);

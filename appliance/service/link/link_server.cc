@@ -29,8 +29,8 @@ constexpr Duration kOverdueAfter = 15s;  // after its heartbeat
 
 size_t size_of(const link::Resumed::Stream& s) {
   constexpr size_t kVarint = 10;
-  size_t bytes =
-      11 * kVarint + 2 * kVarint * (s.owed.size() + s.accepted.size() + s.far.size()) + 3 * kVarint * s.staged.size();
+  size_t bytes = 12 * kVarint + 2 * kVarint * (s.owed.size() + s.dead.size() + s.accepted.size() + s.far.size()) +
+                 3 * kVarint * s.staged.size();
   for (const link::Reject& r : s.rejects) bytes += 3 * kVarint + r.reason.size();
   return bytes;
 }
@@ -321,6 +321,7 @@ class LinkServer::Session : public port::ConnectionHandler,
         const auto from = (ack.*list).end() - static_cast<std::ptrdiff_t>(std::min((ack.*list).size(), kAckEntries));
         (part.*list).assign(std::make_move_iterator(from), std::make_move_iterator((ack.*list).end()));
         (ack.*list).erase(from, (ack.*list).end());
+        part.dead = server_.intake_.letters().within(hello_.node, part.stream, part.far);
         send(part);
       }
     };
@@ -328,6 +329,7 @@ class LinkServer::Session : public port::ConnectionHandler,
     in_parts(&link::Ack::accepted);
     in_parts(&link::Ack::far);
     in_parts(&link::Ack::staged);
+    ack.dead = server_.intake_.letters().within(hello_.node, ack.stream, ack.far);
     send(ack);
   }
 
@@ -515,6 +517,7 @@ class LinkServer::Session : public port::ConnectionHandler,
     std::vector<link::Ack> more_far;  // ranges that RESUMED has no room for
     for (const auto& s : resume.streams) {
       auto& resumed = answer.streams.emplace_back(server_.intake_.resume(key(s.stream), s.settled, weak_from_this()));
+      resumed.dead = server_.intake_.letters().within(hello_.node, s.stream, {{s.far, UINT64_MAX}});
       if (server_.staging_) resumed.staged = server_.staging_->staged(key(s.stream));
       if (!resumed.staged.empty()) server_.intake_.attach(key(s.stream), shared_from_this());
       if (resumed.far.size() > kAckEntries) {

@@ -29,7 +29,8 @@ std::optional<link::HashRule> hash_rule(const settings::Balance& from) {
 }  // namespace
 
 Result<std::unique_ptr<Upstream>> open_link_output(const OutputContext& context, uint64_t incarnation,
-                                                   RemoteInterest& interest, std::set<std::string> asks) {
+                                                   RemoteInterest& interest, std::set<std::string> asks,
+                                                   LetterCopies::Options letters) {
   const settings::Upstream& from = context.upstream;
   UpstreamOptions options;
   options.name = from.name;
@@ -65,6 +66,8 @@ Result<std::unique_ptr<Upstream>> open_link_output(const OutputContext& context,
   PH_TRY(options.far.inherited.load(from.name, store, context.sources));
   PH_TRY(options.far.away.load(from.name, store, context.clock));
   PH_TRY(options.far.moved_keys.load(from.name, store));
+  options.far.letters = std::make_unique<LetterCopies>(std::move(letters), context.loop);
+  PH_TRY(options.far.letters->load(store));
   options.self = context.self;
   options.clock = context.clock;
   options.node_name = context.settings.node.name;

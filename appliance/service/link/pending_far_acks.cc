@@ -77,6 +77,18 @@ Result<> scan_far(port::KeyedStore& store, const std::string& route, link::Range
   return store.scan_from(std::string(PendingFarAcks::kPrefix) + route + "/", far_key(route, records.first), each);
 }
 
+/// A spool has one position for each record. A source file has those of the ids, which are bytes.
+link::Range positions_in(const Entry& entry, uint64_t sequence, link::Range records, const event::EventId& id) {
+  const link::Range all = entry.range;
+  const uint64_t begins = sequence - entry.parts;
+  if (all.last - all.first == entry.parts + 1)
+    return {all.first + (std::max(records.first, begins) - begins),
+            all.first + (std::min(records.last, sequence + 1) - begins)};
+  const bool of_file = all.last - all.first > entry.parts && id.origin == entry.key.sender;
+  return of_file && id.first >= all.first && id.first < id.last && id.last <= all.last ? link::Range{id.first, id.last}
+                                                                                       : all;
+}
+
 }  // namespace
 
 void PendingFarAcks::put(const std::string& route, uint64_t sequence, const link::StreamKey& key, link::Range range,
@@ -131,6 +143,17 @@ uint64_t PendingFarAcks::first_awaited(port::KeyedStore& store, const std::strin
         return false;
       });
   return scanned ? first : from;
+}
+
+std::vector<std::pair<link::StreamKey, link::Range>> PendingFarAcks::positions_of(const std::string& route,
+                                                                                  link::Range records,
+                                                                                  const event::EventId& id) const {
+  std::vector<std::pair<link::StreamKey, link::Range>> out;
+  const auto scanned = scan_far(store_, route, records, [&](uint64_t sequence, const std::optional<Entry>& entry) {
+    if (entry && !entry->is_part) out.emplace_back(entry->key, positions_in(*entry, sequence, records, id));
+  });
+  if (!scanned) log_error("far_scan_failed", {{"error", scanned.error().to_string()}});
+  return out;
 }
 
 Result<> PendingFarAcks::forget(port::KeyedStore& store, const std::string& route) {

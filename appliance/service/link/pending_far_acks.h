@@ -16,6 +16,7 @@
 #include <utility>
 #include <vector>
 
+#include "codec/event/block.h"
 #include "codec/link/frames.h"
 #include "core/link/receiver_streams.h"
 #include "port/keyed_store.h"
@@ -46,6 +47,10 @@ class PendingFarAcks {
   std::vector<link::Span> owed(const link::StreamKey& key) const;
   /// Returns the first record from `from` on for which a sender with ack = "far" waits; UINT64_MAX: none.
   static uint64_t first_awaited(port::KeyedStore& store, const std::string& route, uint64_t from);
+  /// Returns the positions at their senders of the events `id`, which are among these records. If an entry does not
+  /// show which of its positions they have, it returns all of them.
+  std::vector<std::pair<link::StreamKey, link::Range>> positions_of(const std::string& route, link::Range records,
+                                                                    const event::EventId& id) const;
   /// Removes the entries of a log that no longer exists. Senders then send the events again that they still keep.
   static Result<> forget(port::KeyedStore& store, const std::string& route);
 

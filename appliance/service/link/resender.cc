@@ -20,8 +20,14 @@ port::Batch batch_without_events(uint64_t first, uint64_t last) {
 
 }  // namespace
 
-Resender::Resender(std::string target, port::Loop& loop, const RenewedIds* ids, Reached reached)
-    : target_(std::move(target)), loop_(loop), ids_(ids), reached_(std::move(reached)), timer_(loop.make_timer()) {}
+Resender::Resender(std::string target, port::Loop& loop, const RenewedIds* ids, port::EventSource& letters,
+                   Reached reached)
+    : target_(std::move(target)),
+      loop_(loop),
+      ids_(ids),
+      letters_(letters),
+      reached_(std::move(reached)),
+      timer_(loop.make_timer()) {}
 
 void Resender::lost(port::EventSource& source, StreamId stream, link::RangeSet positions) {
   if (&source == this) {  // lost once more: another job takes them over
@@ -47,6 +53,11 @@ void Resender::lost(port::EventSource& source, StreamId stream, link::RangeSet p
   unsettled_.insert(unread_.back());
   if (source.awaits_far()) awaited_.insert(unread_.back());
   ready_();
+}
+
+StreamId Resender::source_stream(StreamId stream) const {
+  const auto it = jobs_.find(stream);
+  return it == jobs_.end() ? stream : it->second.stream;
 }
 
 std::optional<port::Batch> Resender::read(const Job& job, size_t bytes_max) const {
@@ -128,9 +139,12 @@ void Resender::far_advanced(StreamId stream, uint64_t far) {
 }
 
 /// The source has counted the events as delivered, so they become no dead letters. It keeps them for the next check.
-void Resender::rejected(StreamId stream, uint64_t first, uint64_t last, Slice, const std::string& reason) {
+void Resender::rejected(StreamId stream, uint64_t first, uint64_t last, Slice block, const std::string& reason) {
   log_warn("resent_events_rejected", {{"upstream", target_}, {"reason", reason}});
-  if (const auto it = jobs_.find(stream); it != jobs_.end()) release(it->second, {first, last});
+  const auto it = jobs_.find(stream);
+  if (it == jobs_.end()) return;
+  release(it->second, {first, last});
+  if (it->second.source == &letters_) letters_.rejected(it->second.stream, first, last, std::move(block), reason);
 }
 
 void Resender::rerouted_unasked(uint64_t events, port::Task durable) {

@@ -29,14 +29,16 @@ class Resender final : public port::EventSource {
 
   /// Reports positions of a stream that need no far acknowledgement any more.
   using Reached = std::function<void(StreamId, link::Range)>;
-  /// `ids` may be null.
-  Resender(std::string target, port::Loop& loop, const RenewedIds* ids, Reached reached);
+  /// `ids` may be null. `letters` is the only source that is told of rejected events.
+  Resender(std::string target, port::Loop& loop, const RenewedIds* ids, port::EventSource& letters, Reached reached);
   ~Resender() override { *alive_ = false; }
 
   /// Sends the positions again, unless they are on their way. `source` may be this object.
   void lost(port::EventSource& source, StreamId stream, link::RangeSet positions);
   /// The stream of a source has closed.
   void forget(StreamId stream) { under_way_.erase(stream); }
+  /// Returns the stream of the source whose events `stream` carries; `stream` itself if it is not one of this object.
+  StreamId source_stream(StreamId stream) const;
   uint64_t events() const { return events_; }
   /// Returns true while lost events are at no receiver again.
   bool sending() const { return !unsettled_.empty(); }
@@ -76,6 +78,7 @@ class Resender final : public port::EventSource {
   const std::string target_;
   port::Loop& loop_;
   const RenewedIds* ids_;
+  port::EventSource& letters_;
   Reached reached_;
   std::map<StreamId, Job> jobs_;                  // by their own stream
   std::map<StreamId, link::RangeSet> under_way_;  // their positions, by the stream of the source

@@ -237,7 +237,10 @@ class Upstream::Link : public port::ConnectionHandler {
     } else if (std::holds_alternative<link::Resumed>(frame)) {
       on_resumed(frame);
     } else {
-      if (std::holds_alternative<link::Ack>(frame)) reporter_->acknowledged();
+      if (const auto* ack = std::get_if<link::Ack>(&frame)) {
+        reporter_->acknowledged();
+        up_.note_dead(ack->stream, ack->dead);
+      }
       if (const auto* hold = std::get_if<link::Hold>(&frame)) up_.parking_.held(*hold);
       up_.sender_->received(index_, frame, up_.loop_.now());
     }
@@ -260,6 +263,7 @@ class Upstream::Link : public port::ConnectionHandler {
     if (up_.sender_->state(index_) != link::ReceiverState::ready) clock_due_ = Instant::min();
     up_.options_.far.inherited.limit(resumed);
     up_.compare(resumed);
+    for (const link::Resumed::Stream& s : resumed.streams) up_.note_dead(s.stream, s.dead);
     up_.sender_->received(index_, frame, up_.loop_.now());
     if (up_.sender_->state(index_) == link::ReceiverState::idle) return;
     RenewedIds* const ids = up_.options_.renewed_ids;
@@ -402,12 +406,20 @@ Upstream::Upstream(UpstreamOptions options, port::Loop& loop, port::Network& net
   watch_far();
 }
 
+void Upstream::note_dead(StreamId stream, const std::vector<link::Span>& dead) const {
+  if (!dead.empty()) options_.far.letters->note(stream, resender_->source_stream(stream), dead);
+}
+
 void Upstream::watch_far() {
-  resender_ =
-      std::make_unique<Resender>(options_.name, loop_, options_.renewed_ids, [this](StreamId stream, link::Range r) {
-        sender_->far_reached(stream, r, loop_.now());
-        soon();
-      });
+  if (!options_.far.letters)
+    options_.far.letters = std::make_unique<LetterCopies>(LetterCopies::Options{options_.name, sources_}, loop_);
+  LetterCopies& letters = *options_.far.letters;
+  resender_ = std::make_unique<Resender>(options_.name, loop_, options_.renewed_ids, letters,
+                                         [this, &letters](StreamId stream, link::Range r) {
+                                           sender_->far_reached(stream, r, loop_.now());
+                                           letters.reached(stream, r);
+                                           soon();
+                                         });
   sources_.push_back(resender_.get());
   turns_.add(*resender_, 0);
   FarCheck::Options check{.addresses = {},
@@ -422,10 +434,11 @@ void Upstream::watch_far() {
   check.send = [this](size_t connection, const link::Resume& request) {
     links_[connection]->send(link::encode(request));
   };
-  check.lost = [this](StreamId stream, const link::FarWait& lost) {
-    resender_->lost(*sources_[lost.source], stream, lost.positions);
+  check.lost = [this, &letters](StreamId stream, const link::FarWait& lost) {
+    resender_->lost(lost.source == FarCheck::kLetters ? letters : *sources_[lost.source], stream, lost.positions);
   };
-  far_check_ = std::make_unique<FarCheck>(std::move(check), *sender_, loop_);
+  check.dead = std::bind_front(&Upstream::note_dead, this);
+  far_check_ = std::make_unique<FarCheck>(std::move(check), *sender_, letters, loop_);
 }
 
 bool Upstream::may_free_spares() {
@@ -462,6 +475,7 @@ void Upstream::start() {
     sources_[i]->on_closed([this](StreamId stream) {
       sender_->close_stream(stream);
       resender_->forget(stream);
+      options_.far.letters->closed(stream);
       if (options_.range_owners) options_.range_owners->forget(stream);
       soon();
     });
@@ -567,9 +581,9 @@ void Upstream::apply(link::SenderEffect& effect) {
     parking_.advanced(a->source, a->stream, a->settled);
     if (options_.range_owners) options_.range_owners->passed(a->stream, a->settled);
   } else if (auto* f = std::get_if<fx::FarAdvanced>(&effect)) {
-    sources_[f->source]->far_advanced(f->stream, f->far);
+    options_.far.letters->pass_far_advanced(*sources_[f->source], f->stream, f->far);
   } else if (auto* ahead = std::get_if<fx::FarAhead>(&effect)) {
-    sources_[ahead->source]->far_ahead(ahead->stream, ahead->first, ahead->last);
+    options_.far.letters->pass_far_ahead(*sources_[ahead->source], ahead->stream, {ahead->first, ahead->last});
   } else if (auto* c = std::get_if<fx::Connect>(&effect)) {
     links_[c->receiver]->open();
   } else if (auto* d = std::get_if<fx::Disconnect>(&effect)) {
@@ -763,6 +777,8 @@ UpstreamStatus Upstream::status() const {
   s.given_up_batches = sender_->given_up_batches();
   s.renewed = renewed_;
   s.resent = resender_->events();
+  s.letter_copy_bytes = options_.far.letters->bytes();
+  s.letter_copies_freed = options_.far.letters->given_up();
   for (size_t i = 0; i < sources_.size(); ++i) {
     s.looped += looped_[i];
     if (looped_[i] > 0) s.looped_by_route.emplace_back(sources_[i]->route(), looped_[i]);

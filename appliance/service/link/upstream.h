@@ -69,6 +69,7 @@ struct UpstreamOptions {
     InheritedPositions inherited;
     AwayTimes away;
     MovedKeyStore moved_keys;
+    std::unique_ptr<LetterCopies> letters;  // null: none are stored
   };
   Far far;
   RenewedIds* renewed_ids = nullptr;
@@ -150,6 +151,7 @@ class Upstream final : public UpstreamOutput {
   void soon();
   std::vector<event::NodeMark> nodes() const;
   void watch_far();
+  void note_dead(StreamId stream, const std::vector<link::Span>& dead) const;
   void compare(link::Resumed& answer);
   void choose_asker(size_t place);
 

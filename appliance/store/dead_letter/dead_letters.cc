@@ -293,13 +293,17 @@ void DeadLetterFiles::set_count(const std::string& name, uint64_t letters) {
 
 bool DeadLetterFiles::count_next_file() {
   const auto entries = files_.list(directory_);
+  if (!entries && entries.error().code == port::file_errors::not_found) counted_ = true;
   if (!entries) return false;
   const auto next = std::ranges::find_if(*entries, [this](const auto& e) {
     const size_t suffix = e.name.rfind(".log");  // only the number of an old file may follow
     return e.kind == port::FileKind::regular && suffix != std::string::npos &&
            e.name.find_first_not_of(".0123456789", suffix + 4) == std::string::npos && !counts_.contains(e.name);
   });
-  if (next == entries->end()) return false;
+  if (next == entries->end()) {
+    counted_ = true;
+    return false;
+  }
   count_file(next->name);
   return true;
 }

@@ -53,6 +53,8 @@ class DeadLetterFiles final : public port::DeadLetters {
   /// Counts the letters of one file from an earlier run. Returns false if all files are counted. A route can have
   /// gigabytes of them, so other work of the disk thread should run between the calls.
   bool count_next_file();
+  /// Any thread. Returns true once count_next_file() has found no further file.
+  bool counted() const { return counted_; }
   /// Any thread. Returns the number of letters in the counted files, by route.
   std::map<std::string, uint64_t> letters() const;
 
@@ -80,6 +82,7 @@ class DeadLetterFiles final : public port::DeadLetters {
   uint64_t file_bytes_;
   Admit admit_;
   std::atomic<bool> waiting_ = false;
+  std::atomic<bool> counted_ = false;
   std::map<std::string, Route> routes_;
   std::map<std::string, Total> totals_;  // by route; never removed
   std::atomic<const Total*> newest_total_ = nullptr;

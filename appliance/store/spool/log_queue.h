@@ -9,6 +9,8 @@
 #include <optional>
 #include <string>
 
+#include "core/link/range_set.h"
+#include "port/dead_letters.h"
 #include "port/event_source.h"
 #include "port/loop.h"
 #include "store/spool/cursor_entry.h"
@@ -48,6 +50,8 @@ struct LogSourceOptions {
   std::function<void()> on_spare{};  // runs when the log has got further spare copies
   /// Runs if a receiver has lost the records [first, last), whose spare copies were given up.
   std::function<Result<>(uint64_t first, uint64_t last)> on_lost{};
+  /// Runs when an event among these records has become a dead letter, before the cursor passes it.
+  std::function<void(link::Range records, const port::DeadLetter&)> on_letter{};
   tally::Book* book = nullptr;             // of the path audit
   commit::Committer* committer = nullptr;  // whose syncs the cursor shares; null: it has its own
 

@@ -258,6 +258,7 @@ void LogSource::rejected(StreamId stream, uint64_t first, uint64_t last, Slice b
     letter.first = decoded->id.first;
     letter.last = decoded->id.last;
   }
+  if (options_.on_letter) options_.on_letter({first, last}, letter);
   letters_.add(std::move(letter), first);
 }
 

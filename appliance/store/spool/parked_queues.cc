@@ -138,6 +138,10 @@ Result<> ParkedQueues::open_source(Queue& queue) {
   options.first_awaited = [&queue](uint64_t from) { return queue.awaited() ? from : UINT64_MAX; };
   options.relays = false;
   options.on_lost = log_options(queue).on_damaged;
+  options.on_letter = [this, &queue](link::Range records, const port::DeadLetter& letter) {
+    const auto hold = std::ranges::find_if(queue.holds, [&](const Hold& h) { return h.end > records.first; });
+    if (hold != queue.holds.end() && options_.on_letter) options_.on_letter(hold->records, letter);
+  };
   options.parked_changed = [this, &queue](Write write) {
     queue.cached.reset();
     queue.changed = true;
@@ -214,6 +218,11 @@ bool ParkedQueues::has_events_like(ByteView category, ByteView topic) const {
   return std::ranges::any_of(queues_, [&](const Queue& queue) {
     return (queue.entry.destination == category || queue.subjects.contains(subject)) && !queue.empty();
   });
+}
+
+bool ParkedQueues::keeps_letters() const {
+  return main_->writer().keeps_letters() ||
+         std::ranges::any_of(queues_, [](const Queue& q) { return q.source && q.source->writer().keeps_letters(); });
 }
 
 uint64_t ParkedQueues::bytes() const {
