@@ -158,6 +158,7 @@ inline constexpr Kind kKinds[] = {
     {"moved_keys", keys("u/moved/"), version(1), "0.5.0", skip, skip},
     {"letter_debt", keys("u/debt/"), version(1), "0.5.0", skip, skip},
     {"letter_copy", keys("u/letter/"), version(1), "0.5.0", skip, skip},
+    {"unconfirmed_copy", keys("u/doubt/"), version(1), "0.5.0", skip, skip},
     {"far_losses", keys("u/lost/"), kNoVersion, "0.3.0", accept, accept},
     {"renewed_ids", keys("u/renewed"), version(1), "0.3.0", skip, skip},
     {"commands", keys("u/commands/"), version(1), "0.3.0", count, fail},

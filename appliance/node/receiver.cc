@@ -132,7 +132,7 @@ void Receiver::far_reached(const std::string& log, link::Range records) {
 }
 
 void Receiver::set_aside(const std::string& log, link::Range records, const port::DeadLetter& letter) {
-  if (link_) link_->intake().set_aside(log, records, letter);
+  if (link_) link_->intake().debts.set_aside(log, records, letter);
 }
 
 std::vector<commit::Participant*> Receiver::participants() {

@@ -55,7 +55,7 @@ class Receiver {
   void set_peers(const settings::Receiver& from);
   /// These records of a log are durable at the end of every path.
   void far_reached(const std::string& log, link::Range records);
-  /// See relay::Intake::set_aside().
+  /// See relay::FarDebts::set_aside().
   void set_aside(const std::string& log, link::Range records, const port::DeadLetter& letter);
   /// The topics that this node subscribes to at its peers may have changed.
   void interest_changed();

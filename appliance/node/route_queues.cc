@@ -85,6 +85,13 @@ auto first_awaited_by_senders(port::KeyedStore& store, const spool::SegmentLog& 
   };
 }
 
+/// Returns true while a dead letter is in no file yet.
+bool keeps_letters(const spool::ParkedQueues& queues) {
+  return queues.main().writer().keeps_letters() || std::ranges::any_of(queues.all(), [](const auto& queue) {
+           return queue.source && queue.source->writer().keeps_letters();
+         });
+}
+
 }  // namespace
 
 bool hashes_lines(const settings::Settings& settings, const std::string& target) {
@@ -373,7 +380,7 @@ bool RouteQueues::letters_wait(const std::string& route) const {
   dead_letter::DeadLetterFiles& files = storage_.dead_letters();
   if (!files.counted()) ports_.disk.run([&files] { files.count_next_file(); }, [] {});
   const auto has_letters = [&](spool::ParkingSource* source) {
-    if (source->route() == route && source->queues().keeps_letters()) return true;
+    if (source->route() == route && keeps_letters(source->queues())) return true;
     const spool::SegmentLog& log = source->queues().context().log;
     return log.name().starts_with(route + "~") &&
            (source->main().far() < log.durable_end() || !source->queues().all().empty());

@@ -203,7 +203,7 @@ def test_letters_beyond_the_room_for_copies_stay_spare_copies(net, server, small
     send(edge, "posted", *events)
     wait_until(lambda: last.total("dead_lettered") == 100 and len(server.events) == 100, 60, last.status)
     wait_until(lambda: 0 < sum(row["spare_records"] for row in edge.status()["spool"]) < 200, 30, edge.status)
-    assert 0 < copy_bytes(edge) < 90 * 30_000
+    assert 0 < copy_bytes(edge) < 90 * 30_000  # once
     lose_disk(last)
     server.repaired = True
     last.start()

@@ -22,7 +22,8 @@ uint32_t payload_mark(const event::Block& block) {
 }  // namespace
 
 PageSamples::Form PageSamples::form_of(const event::Block& block, size_t offset) {
-  if (block.payload.empty() || block.piece || block.truncated || block.newline_added) return Form::none;
+  if (block.piece || block.truncated || block.newline_added) return Form::none;
+  if (block.payload.empty() && (block.kind == event::BlockKind::lines || block.gap)) return Form::none;
   if (block.table && block.table->resized(block.table->line_at_offset(offset))) return Form::joined;
   if (block.kind == event::BlockKind::lines) return block.joined ? Form::joined : Form::lines;
   // A published line has several positions, and the time at which it was read for one of its paths.
@@ -64,6 +65,23 @@ std::optional<uint64_t> PageSamples::keep(const event::Block& block, link::Range
     at = end;
   }
   return std::nullopt;
+}
+
+void PageSamples::keep_last(const event::Block& block) {
+  const ByteView lines = block.payload.view();
+  if (form_of(block) != Form::none) insert(line_at(block, lines.rfind('\n', lines.size() - 2) + 1, lines.size()));
+}
+
+std::optional<uint64_t> PageSamples::last_within(const event::Block& block) const {
+  const auto next = std::ranges::lower_bound(samples_, block.id.last, {}, &Sample::position);
+  if (next == samples_.begin() || next[-1].position < block.id.first) return std::nullopt;
+  return next[-1].position;
+}
+
+/// Of the messages of one millisecond, add() takes only the first. Their time confirms the last ones of a page.
+bool PageSamples::reaches_beyond(const event::Block& block, uint64_t position) const {
+  return (!samples_.empty() && samples_.back().position > position) ||
+         (form_of(block) == Form::message && latest_ms_ != 0 && accepted_ms(block) != latest_ms_);
 }
 
 PageSamples::Sample PageSamples::line_at(const event::Block& block, size_t offset, size_t end) {

@@ -28,6 +28,12 @@ class PageSamples {
   /// Takes a message, or those of the first kKeptLines lines that begin in `positions`. Returns the position of the
   /// next line among these first ones, if there is one. Not for an object that add() is used on.
   std::optional<uint64_t> keep(const event::Block& block, link::Range positions);
+  /// Takes the last line of a block. Not for an object that add() is used on.
+  void keep_last(const event::Block& block);
+  /// Returns the position of the last sample within the block.
+  std::optional<uint64_t> last_within(const event::Block& block) const;
+  /// Returns true if a later event than the one at `position` in this block can show whether the block is a copy.
+  bool reaches_beyond(const event::Block& block, uint64_t position) const;
   /// Returns true if the block has another event than a sample.
   bool contradicts(const event::Block& block) const;
   void remove(link::Range positions);

@@ -2,8 +2,7 @@
 // like that, too: its own clocks continue at the moment of the snapshot, but the hypervisor's hardware clock has gone
 // on. Event plane's loop.
 //
-// Two cases need it. Until `finalize`, the ids at outputs have no hash. And if the node restarts or changes its relay
-// before it meets its receiver again, only that receiver's samples can show new events, and old ones are far apart.
+// Outputs need it until `finalize`, because their ids have no hash. Delete it with the rollback to 0.4.0.
 #pragma once
 
 #include <functional>

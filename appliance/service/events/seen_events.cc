@@ -81,6 +81,12 @@ uint64_t end_of(event::BlockKind kind, const event::EventId& id) {
 
 }  // namespace
 
+uint64_t last_event_before(const event::Block& block, uint64_t end) {
+  const auto offset = block.atomic() ? std::nullopt : event::offset_at(block, end);
+  if (!offset || *offset < 2) return block.id.first;
+  return event::position_at(block, block.payload.view().rfind('\n', *offset - 2) + 1);
+}
+
 SeenEvents::SeenEvents(port::Loop& loop, port::KeyedStore& store, commit::Committer& committer, size_t pages_max,
                        uint64_t era_bytes_max)
     : loop_(loop),
@@ -303,19 +309,47 @@ void SeenEvents::keep_recent(std::string_view scope, const event::Block& block, 
     pin(slice);
     marks.list_.push_back({name, positions});
   }
+  if (block.atomic() || block.events <= PageSamples::kKeptLines) return;
+  const uint64_t last = last_event_before(block, block.id.last);
+  auto& [name, slice] = *page(slice_name(scope, block, last));
+  slice.samples.keep_last(block);
+  pin(slice);
+  marks.list_.push_back({name, {last, last + 1}});
 }
 
 /// A block of lines can cover hundreds of slices. One that continues a snapshot differs from some line up to its end.
-bool SeenEvents::recent_differs(std::string_view scope, const event::Block& block) {
-  if (block.id.last <= block.id.first) return false;
+template <class Visit>
+void SeenEvents::for_each_slice(std::string_view scope, const event::Block& block, Visit visit) {
+  if (block.id.last <= block.id.first) return;
   const uint64_t size = slice_size(block.kind);
   const uint64_t first = block.id.first / size;
   const uint64_t last = block.atomic() ? first : (block.id.last - 1) / size;
   for (uint64_t number = first; number <= last; ++number) {
     if (number == first + kSlicesCompared) number = std::max(number, last + 1 - kSlicesCompared);
-    if (page(slice_name(scope, block, number * size))->second.samples.contradicts(block)) return true;
+    visit(page(slice_name(scope, block, number * size))->second.samples);
   }
-  return false;
+  // A long last line begins before these slices.
+  if (last >= first + 2 * kSlicesCompared)
+    visit(page(slice_name(scope, block, last_event_before(block, block.id.last)))->second.samples);
+}
+
+bool SeenEvents::recent_differs(std::string_view scope, const event::Block& block) {
+  bool differs = false;
+  for_each_slice(scope, block, [&](const PageSamples& samples) { differs = differs || samples.contradicts(block); });
+  return differs;
+}
+
+void SeenEvents::add_evidence(std::string_view scope, const event::Block& block, uint64_t last_known, Evidence& to) {
+  const auto add = [&](const PageSamples& samples) {
+    if (!samples.contradicts(block)) to.same = std::max(to.same, samples.last_within(block));
+  };
+  add(page(slice_name(scope, block, last_known))->second.samples);
+  if (to.same >= last_known) return;
+  for_each_slice(scope, block, add);
+  for_each_page(scope, block.kind, block.id, [&](const Pages::value_type& whole, link::Range) {
+    add(whole.second.samples);
+    to.more = to.more || whole.second.samples.reaches_beyond(block, last_known);
+  });
 }
 
 bool SeenEvents::contests(std::string_view scope, const event::Block& block, Marks& marks) {

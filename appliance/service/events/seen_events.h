@@ -34,8 +34,8 @@
 // own for 2^15 bytes or 256 messages.
 //
 // A page keeps few samples of its older events. So each slice of 2^12 bytes or 16 messages also has *recent samples*:
-// of each message, and of the first lines of each block. They have eras instead of generations. An era ends with its
-// generation or at kSeenEraBytes, and two are kept. Release 0.4.0 never reads these entries.
+// of each message, and of the first lines and the last line of each block. They have eras instead of generations. An
+// era ends with its generation or at kSeenEraBytes, and two are kept. Release 0.4.0 never reads these entries.
 #pragma once
 
 #include <cstdint>
@@ -60,6 +60,9 @@
 namespace ph::relay {
 
 inline constexpr uint64_t kSeenEraBytes = 32 << 20;  // three million samples
+
+/// Returns the position of the block's event that ends at `end`; that of its first one if none ends there.
+uint64_t last_event_before(const event::Block& block, uint64_t end);
 
 class SeenEvents {
  public:
@@ -104,6 +107,13 @@ class SeenEvents {
             const event::Block* sample = nullptr);
   /// Returns true if other events may have been marked under the id of this block.
   bool contests(std::string_view scope, const event::Block& block, Marks& marks);
+  /// The samples for a block that contests() has accepted.
+  struct Evidence {
+    std::optional<uint64_t> same{};  // the position of its last event that has a sample
+    bool more = false;               // samples of later events exist
+  };
+  /// Adds the samples of a scope. `last_known`: the position of the last event of the block that is marked.
+  void add_evidence(std::string_view scope, const event::Block& block, uint64_t last_known, Evidence& to);
   void put(const Marks& marks, port::WriteBatch& to);
   void durable(const Marks& marks);
   void undo(const Marks& marks);
@@ -153,6 +163,8 @@ class SeenEvents {
   std::vector<link::Range> missing(Pages::value_type& whole, event::BlockKind kind, link::Range range);
   bool belongs_in_parts(const Page& whole, event::BlockKind kind, link::Range range) const;
   void keep_recent(std::string_view scope, const event::Block& block, Marks& marks);
+  template <class Visit>
+  void for_each_slice(std::string_view scope, const event::Block& block, Visit visit);
   bool recent_differs(std::string_view scope, const event::Block& block);
   Pages::iterator page(const std::string& name);
   void pin(Page& page);

@@ -110,6 +110,27 @@ TEST_F(SeenTest, recent_samples_have_a_limit_that_costs_no_mark) {
   EXPECT_FALSE(contests(numbered(BlockKind::message, 100)));
 }
 
+TEST_F(SeenTest, no_other_message_passes_for_a_confirmed_copy_when_the_recent_samples_are_gone) {
+  seen = std::make_unique<SeenEvents>(loop, store, committer, SeenEvents::kPagesMax, 4096);
+  seen->load().value();
+  take_numbered(BlockKind::message, 0, 5000);
+  loop.advance(std::chrono::seconds(5));
+  seen = open();
+  const auto is_confirmed = [this](const event::Block& block) {
+    SeenEvents::Evidence evidence;
+    seen->add_evidence("r/a", block, block.id.first, evidence);
+    return evidence.same == block.id.first || !evidence.more;
+  };
+  uint64_t confirmed = 0;
+  for (uint64_t number = 0; number < 4096; ++number) {
+    confirmed += is_confirmed(numbered(BlockKind::message, number)) ? 1 : 0;
+    const event::Block other = numbered(BlockKind::message, number, 1);
+    ASSERT_TRUE(!is_confirmed(other) || contests(other)) << number;
+  }
+  EXPECT_LT(confirmed, 100U) << "the recent samples of this page are gone";
+  EXPECT_TRUE(is_confirmed(numbered(BlockKind::message, 4095))) << "the last message of a page ends each wait";
+}
+
 TEST_F(SeenTest, a_removed_route_is_remembered_as_long_as_its_marks) {
   uint64_t stream = 0;
   const auto reload = [&](const std::vector<std::string>& routes) {

@@ -93,11 +93,12 @@ void PlacedEvents::need(commit::Participant* p) {
 }
 
 EventPlacer::EventPlacer(const IntakeOptions& options, port::Loop& loop, chunk::FilesSink* sink,
-                         PendingFarAcks& far_acks)
+                         PendingFarAcks& far_acks, UnconfirmedCopies& unconfirmed)
     : options_(options),
       loop_(loop),
       sink_(sink),
       far_acks_(far_acks),
+      unconfirmed_(unconfirmed),
       self_(options.self, options.name),
       followers_(loop.random().stream_id()) {}
 
@@ -314,19 +315,45 @@ EventPlacer::Copies EventPlacer::find_copies(const IntakeRoute& route, const std
                                              const event::Block& block, PlacedEvents& placed) {
   SeenEvents& seen = *options_.seen;
   Copies out{.unseen = seen.unseen(scope, block.kind, block.id), .route = &route.name, .log = route.log};
-  out.contested = !is_whole(out.unseen, block) && seen.contests(scope, block, placed.marks);
+  if (!is_whole(out.unseen, block)) {
+    out.contested = seen.contests(scope, block, placed.marks);
+    out.scopes.push_back(scope);
+  }
   for (const FormerRoute& former : options_.former_routes) {
     if (!route.by_category || out.contested || out.unseen.empty()) break;
     const std::string its_scope = scope_of(former.name, true, block.category);
     const std::vector<link::Range> unseen = seen.unseen(its_scope, block.kind, block.id);
     if (is_whole(unseen, block)) continue;
     out.contested = seen.contests(its_scope, block, placed.marks);
-    if (unseen.empty()) return {{}, out.contested, &former.name, former.log};
+    out.scopes.push_back(its_scope);
+    if (unseen.empty()) return {{}, out.contested, &former.name, former.log, std::move(out.scopes)};
     // A far acknowledgement can wait for only one log. With ack = "far", a duplicate is better than one that comes too
     // early. A spare copy can go, because the path that has brought the first copy still keeps its own.
     if (!placed.wants_far || placed.spare || !former.log) out.unseen = common_ranges(out.unseen, unseen);
   }
   return out;
+}
+
+/// Returns true if the block has known ids, but may have other events. Otherwise its known events are dropped, and
+/// their sender keeps them until a sample has confirmed the last one. Two histories of an origin never join again, so
+/// that sample confirms the earlier events of the stream, too.
+bool EventPlacer::must_be_stored(const event::Block& block, link::Range at, const std::string& scope,
+                                 const Copies& copies, PlacedEvents& placed) {
+  if (copies.scopes.empty() || block.events == 0 || block.gap) return copies.contested;
+  const UnconfirmedCopies::Subject subject{placed.key, scope, block.id};
+  if (copies.contested) unconfirmed_.refute(subject);
+  if (copies.contested || unconfirmed_.is_asked_for(subject)) return true;
+  const bool ends_unseen = !copies.unseen.empty() && copies.unseen.back().last == block.id.last;
+  const uint64_t known_end = ends_unseen ? copies.unseen.back().first : block.id.last;
+  if (known_end == block.id.first || (block.atomic() && !copies.unseen.empty())) return false;  // none is dropped
+  const uint64_t last_known = last_event_before(block, known_end);
+  SeenEvents::Evidence evidence;
+  for (const std::string& one : copies.scopes) options_.seen->add_evidence(one, block, last_known, evidence);
+  const bool confirmed = evidence.same >= last_known || !evidence.more;
+  if (const auto same = confirmed ? std::optional(known_end) : evidence.same)
+    if (const auto earlier = unconfirmed_.confirm(subject, *same)) placed.confirmed.push_back(*earlier);
+  if (!confirmed && placed.wants_far) unconfirmed_.add(subject, at);
+  return false;
 }
 
 /// Stores the events that did not arrive on another link before. Those that did are durable, or become durable with
@@ -342,7 +369,7 @@ void EventPlacer::place_unseen(const event::Block& block, link::Range at, Placed
       scope_of(route.name, route.log != nullptr, route.by_category ? ByteView(block.category) : "");
   const Copies copies = find_copies(route, scope, block, placed);
   const std::vector<link::Range>& unseen = copies.unseen;
-  if (copies.contested) {
+  if (must_be_stored(block, at, scope, copies, placed)) {
     event::Block other = block;  // each node derives the same id, so later copies are still recognized
     other.id.stream.value = mix_bits(block.id.stream.value + 1) | 1;
     return place_unseen(other, at, placed, clashes + 1);

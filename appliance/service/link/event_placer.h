@@ -24,6 +24,7 @@
 #include "service/link/parked_origins.h"
 #include "service/link/peers.h"
 #include "service/link/pending_far_acks.h"
+#include "service/link/unconfirmed_copies.h"
 #include "store/chunk/files_sink.h"
 #include "store/commit/committer.h"
 
@@ -85,6 +86,7 @@ struct PlacedEvents {
   uint64_t parts = 0;                         // records of the present block that have no positions of their own
   bool adopting = false;                      // the present block
   std::vector<link::Range> durable_end_here;  // placed in files, looped or refused: far with the commit
+  std::vector<link::Range> confirmed;         // of earlier frames: their far acknowledgement was withheld
   /// The latest record of EventPlacer::follow().
   struct Follower {
     const spool::SegmentLog* log = nullptr;
@@ -112,7 +114,8 @@ class EventPlacer {
   static constexpr size_t kClashesMax = 8;  // ids that are tried for one event; then it is stored without a mark
 
   /// `options` must outlive this object.
-  EventPlacer(const IntakeOptions& options, port::Loop& loop, chunk::FilesSink* sink, PendingFarAcks& far_acks);
+  EventPlacer(const IntakeOptions& options, port::Loop& loop, chunk::FilesSink* sink, PendingFarAcks& far_acks,
+              UnconfirmedCopies& unconfirmed);
 
   /// Stores the parts of a block that are in `fresh`. It has this position in its stream.
   void place_new(link::Range position, const Result<event::Block>& block, const std::vector<link::Range>& fresh,
@@ -143,7 +146,10 @@ class EventPlacer {
     bool contested = false;              // other events have its id
     const std::string* route = nullptr;  // that has taken the copies, with its log
     spool::SegmentLog* log = nullptr;
+    std::vector<std::string> scopes{};  // with marks of the block
   };
+  bool must_be_stored(const event::Block& block, link::Range at, const std::string& scope, const Copies& copies,
+                      PlacedEvents& placed);
   std::string scope_of(const std::string& route, bool counts_losses, ByteView category);
   Copies find_copies(const IntakeRoute& route, const std::string& scope, const event::Block& block,
                      PlacedEvents& placed);
@@ -161,6 +167,7 @@ class EventPlacer {
   port::Loop& loop_;
   chunk::FilesSink* sink_;
   PendingFarAcks& far_acks_;
+  UnconfirmedCopies& unconfirmed_;
   const event::NodeMark self_;
   const StreamId followers_;  // ingress stream of follow()
   uint64_t next_follower_ = 0;

@@ -24,9 +24,12 @@ link::Ack ack_of(const link::ReceiverStreams& streams, const PlacedEvents& place
     ack.accepted.push_back({r.first, r.last});
   ack.duplicates = placed.counted.duplicates;
   ack.rejects = placed.rejects;
-  if (with_far)
-    for (const link::Range& r : streams.far_held(placed.key, whole.first, whole.last))
+  const auto add_far = [&](link::Range range) {
+    for (const link::Range& r : streams.far_held(placed.key, range.first, range.last))
       ack.far.push_back({r.first, r.last});
+  };
+  if (with_far) add_far(whole);
+  if (with_far) std::ranges::for_each(placed.confirmed, add_far);
   return ack;
 }
 
@@ -36,6 +39,13 @@ link::Checkpoint checkpoint(const link::ReceiverStreams& streams,
   if (streams.known(key) || !seen) return streams.checkpoint(key);
   const auto closed = unwritten.find(key);
   return closed != unwritten.end() ? closed->second : seen->closed(key);
+}
+
+UnconfirmedCopies::Hop state_of(const link::StreamKey& key, const link::ReceiverStreams& streams,
+                                const StreamSessions& sessions) {
+  using Hop = UnconfirmedCopies::Hop;
+  if (!streams.known(key)) return Hop::closed;
+  return sessions.any(key) && !sessions.held(key) ? Hop::connected : Hop::away;
 }
 
 /// Lets the participant add its entries to a group, which needs no sync of its own.
@@ -74,14 +84,16 @@ Intake::Intake(IntakeOptions options, port::Loop& loop, port::KeyedStore& store,
       committer_(committer),
       sink_(sink),
       far_acks_(store),
-      letters_(loop, store, options_.letters_wait, options_.stream_ttl),
-      placer_(options_, loop, sink, far_acks_),
+      placer_(options_, loop, sink, far_acks_, debts.unconfirmed),
       streams_(link::ReceiverStreams::make(options_.far_ranges_max)),
       holds_(options_, placer_, *streams_, sink),
       totals_(std::string(kCountersKey), options_.routes),
       spare_acks_(loop, [this] { commit_soon(committer_, *this); }),
       retry_(loop.make_timer()),
-      sweep_(loop.make_timer()) {}
+      sweep_(loop.make_timer()),
+      debts{far_acks_, LetterDebts(loop, store, options_.letters_wait, options_.stream_ttl),
+            UnconfirmedCopies(loop, {[this](const link::StreamKey& key) { return state_of(key, *streams_, sessions_); },
+                                     [this] { commit_soon(committer_, *this); }})} {}
 
 Intake::~Intake() {
   *alive_ = false;
@@ -106,7 +118,8 @@ Result<> Intake::load() {
   PH_TRY(std::move(loaded));
   for (const auto& [key, position] : far_owed) streams_->owe_far(key, position);
   PH_TRY(totals_.load(store_));
-  PH_TRY(letters_.load());
+  PH_TRY(debts.letters.load());
+  PH_TRY(debts.unconfirmed.load(store_));
   sweep_->start(kSweepInterval, [this] { sweep_idle(); });
   return {};
 }
@@ -119,7 +132,8 @@ link::Resumed::Stream Intake::resume(const link::StreamKey& key, uint64_t settle
   out.far_owed_from = std::min(streams_->far_owed_from(key), settled);
   out.checkpoint = latest;
   out.owed = far_acks_.owed(key);
-  letters_.answer(key.sender, out);
+  debts.unconfirmed.withhold(key, out.far, &out.owed);
+  debts.letters.answer(key.sender, out);
   return out;
 }
 
@@ -267,6 +281,7 @@ void Intake::begin(port::WriteBatch& entries) {
   }
   for (const auto& [key, latest] : std::exchange(closed_, {})) options_.seen->put_closed(key, latest, entries);
   totals_.put(entries);
+  debts.unconfirmed.put(entries);
 }
 
 void Intake::committed(const std::shared_ptr<Arrival>& arrival, const Result<>& outcome) {
@@ -392,15 +407,8 @@ void Intake::far_reached(const std::string& route, link::Range records) {
                      });
 }
 
-void Intake::set_aside(const std::string& log, link::Range records, const port::DeadLetter& letter) {
-  const auto block = event::decode_header(letter.block.view());
-  if (!block) return;
-  for (const auto& [key, positions] : far_acks_.positions_of(log, records, block->id))
-    letters_.add(letter.route, key.sender, key.stream, positions);
-}
-
 void Intake::sweep_idle() {
-  letters_.sweep();
+  debts.letters.sweep();
   auto before = loop_.wall_now() - std::chrono::duration_cast<std::chrono::milliseconds>(options_.stream_ttl);
   for (const link::StreamKey& key : streams_->idle_since(before)) {
     if (sessions_.any(key)) continue;

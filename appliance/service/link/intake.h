@@ -24,11 +24,11 @@
 #include "base/limits.h"
 #include "codec/link/frames.h"
 #include "core/link/receiver_streams.h"
-#include "port/dead_letters.h"
 #include "port/keyed_store.h"
 #include "port/loop.h"
 #include "service/events/intake_totals.h"
 #include "service/link/event_placer.h"
+#include "service/link/far_debts.h"
 #include "service/link/hold_check.h"
 #include "service/link/pending_far_acks.h"
 #include "service/link/spare_acks.h"
@@ -101,9 +101,6 @@ class Intake : public commit::Participant {
   /// These records of the route are durable at the end of the path. Informs the senders; those with ack = "far"
   /// after this is durable here. Call it at the start as well, for messages that a crash prevented.
   void far_reached(const std::string& route, link::Range records);
-  /// An event among these records of a log has become a dead letter. Call it before their far_reached().
-  void set_aside(const std::string& log, link::Range records, const port::DeadLetter& letter);
-  const LetterDebts& letters() const { return letters_; }
   /// Writes the changes that wait for another commit, and delays no later ones. Call it before an orderly end.
   void finish() { spare_acks_.finish(); }
 
@@ -143,7 +140,6 @@ class Intake : public commit::Participant {
   commit::Committer& committer_;
   chunk::FilesSink* sink_;
   PendingFarAcks far_acks_;
-  LetterDebts letters_;
   EventPlacer placer_;
   std::unique_ptr<link::ReceiverStreams> streams_;
   HoldCheck holds_;
@@ -157,6 +153,9 @@ class Intake : public commit::Participant {
   std::unique_ptr<port::Timer> retry_;
   std::unique_ptr<port::Timer> sweep_;
   std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);
+
+ public:
+  FarDebts debts;  // last, because it uses the other members
 };
 
 }  // namespace ph::relay

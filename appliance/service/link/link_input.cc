@@ -141,10 +141,14 @@ std::vector<MetricValue> LinkInput::metrics() const {
   add("letters_without_copy",
       {"receiver_letters_without_copy_total",
        "Dead letters whose sender keeps no copy, because too many streams have some."},
-      intake_->letters().untold());
+      intake_->debts.letters.untold());
   add("streams", {"receiver_streams", "Streams of all senders."}, intake_->streams());
   add("held_streams", {"receiver_paused_streams", "Streams whose events are not accepted now."},
       intake_->sessions().held_streams());
+  add("unconfirmed_streams",
+      {"receiver_unconfirmed_streams",
+       "Streams whose last second copies stay at their sender, because no sample confirms them yet."},
+      intake_->debts.unconfirmed.streams());
   add("seen_pages", {"seen_events_pages", "Pages of the identities of events."}, seen_.pages());
   add("seen_forgotten_early",
       {"seen_events_forgotten_early_total", "Pages deleted before the seven days because there were too many."},

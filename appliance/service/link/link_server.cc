@@ -321,15 +321,16 @@ class LinkServer::Session : public port::ConnectionHandler,
         const auto from = (ack.*list).end() - static_cast<std::ptrdiff_t>(std::min((ack.*list).size(), kAckEntries));
         (part.*list).assign(std::make_move_iterator(from), std::make_move_iterator((ack.*list).end()));
         (ack.*list).erase(from, (ack.*list).end());
-        part.dead = server_.intake_.letters().within(hello_.node, part.stream, part.far);
+        part.dead = server_.intake_.debts.letters.within(hello_.node, part.stream, part.far);
         send(part);
       }
     };
+    server_.intake_.debts.unconfirmed.withhold(key(ack.stream), ack.far, nullptr);
     in_parts(&link::Ack::rejects, ack.accepted.size() > kAckEntries ? 0 : kAckEntries);
     in_parts(&link::Ack::accepted);
     in_parts(&link::Ack::far);
     in_parts(&link::Ack::staged);
-    ack.dead = server_.intake_.letters().within(hello_.node, ack.stream, ack.far);
+    ack.dead = server_.intake_.debts.letters.within(hello_.node, ack.stream, ack.far);
     send(ack);
   }
 
@@ -517,7 +518,7 @@ class LinkServer::Session : public port::ConnectionHandler,
     std::vector<link::Ack> more_far;  // ranges that RESUMED has no room for
     for (const auto& s : resume.streams) {
       auto& resumed = answer.streams.emplace_back(server_.intake_.resume(key(s.stream), s.settled, weak_from_this()));
-      resumed.dead = server_.intake_.letters().within(hello_.node, s.stream, {{s.far, UINT64_MAX}});
+      resumed.dead = server_.intake_.debts.letters.within(hello_.node, s.stream, {{s.far, UINT64_MAX}});
       if (server_.staging_) resumed.staged = server_.staging_->staged(key(s.stream));
       if (!resumed.staged.empty()) server_.intake_.attach(key(s.stream), shared_from_this());
       if (resumed.far.size() > kAckEntries) {

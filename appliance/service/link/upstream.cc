@@ -239,7 +239,7 @@ class Upstream::Link : public port::ConnectionHandler {
     } else {
       if (const auto* ack = std::get_if<link::Ack>(&frame)) {
         reporter_->acknowledged();
-        up_.note_dead(ack->stream, ack->dead);
+        note_dead(ack->stream, ack->dead);
       }
       if (const auto* hold = std::get_if<link::Hold>(&frame)) up_.parking_.held(*hold);
       up_.sender_->received(index_, frame, up_.loop_.now());
@@ -256,6 +256,10 @@ class Upstream::Link : public port::ConnectionHandler {
     connection_->send_copy(link::encode_clock(clock->at(up_.loop_.exact_now())));
   }
 
+  void note_dead(StreamId stream, const std::vector<link::Span>& dead) const {
+    if (!dead.empty()) up_.options_.far.letters->note(stream, up_.resender_->source_stream(stream), dead);
+  }
+
   void on_resumed(link::Frame& frame) {
     auto& resumed = std::get<link::Resumed>(frame);
     if (up_.far_check_->take(index_, resumed)) return;
@@ -263,7 +267,7 @@ class Upstream::Link : public port::ConnectionHandler {
     if (up_.sender_->state(index_) != link::ReceiverState::ready) clock_due_ = Instant::min();
     up_.options_.far.inherited.limit(resumed);
     up_.compare(resumed);
-    for (const link::Resumed::Stream& s : resumed.streams) up_.note_dead(s.stream, s.dead);
+    for (const link::Resumed::Stream& s : resumed.streams) note_dead(s.stream, s.dead);
     up_.sender_->received(index_, frame, up_.loop_.now());
     if (up_.sender_->state(index_) == link::ReceiverState::idle) return;
     RenewedIds* const ids = up_.options_.renewed_ids;
@@ -406,10 +410,6 @@ Upstream::Upstream(UpstreamOptions options, port::Loop& loop, port::Network& net
   watch_far();
 }
 
-void Upstream::note_dead(StreamId stream, const std::vector<link::Span>& dead) const {
-  if (!dead.empty()) options_.far.letters->note(stream, resender_->source_stream(stream), dead);
-}
-
 void Upstream::watch_far() {
   if (!options_.far.letters)
     options_.far.letters = std::make_unique<LetterCopies>(LetterCopies::Options{options_.name, sources_}, loop_);
@@ -437,7 +437,9 @@ void Upstream::watch_far() {
   check.lost = [this, &letters](StreamId stream, const link::FarWait& lost) {
     resender_->lost(lost.source == FarCheck::kLetters ? letters : *sources_[lost.source], stream, lost.positions);
   };
-  check.dead = std::bind_front(&Upstream::note_dead, this);
+  check.dead = [this, &letters](StreamId stream, const std::vector<link::Span>& dead) {
+    letters.note(stream, resender_->source_stream(stream), dead);
+  };
   far_check_ = std::make_unique<FarCheck>(std::move(check), *sender_, letters, loop_);
 }
 

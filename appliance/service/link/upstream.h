@@ -151,7 +151,6 @@ class Upstream final : public UpstreamOutput {
   void soon();
   std::vector<event::NodeMark> nodes() const;
   void watch_far();
-  void note_dead(StreamId stream, const std::vector<link::Span>& dead) const;
   void compare(link::Resumed& answer);
   void choose_asker(size_t place);
 

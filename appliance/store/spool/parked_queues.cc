@@ -220,11 +220,6 @@ bool ParkedQueues::has_events_like(ByteView category, ByteView topic) const {
   });
 }
 
-bool ParkedQueues::keeps_letters() const {
-  return main_->writer().keeps_letters() ||
-         std::ranges::any_of(queues_, [](const Queue& q) { return q.source && q.source->writer().keeps_letters(); });
-}
-
 uint64_t ParkedQueues::bytes() const {
   return sum(&Counters::queued_bytes) + pending_bytes_;
 }

@@ -120,8 +120,6 @@ class ParkedQueues {
   /// Returns true if a queue has events of this category, or for MQTT of this topic. Lines have no topic.
   bool has_events_like(ByteView category, ByteView topic) const;
   uint64_t bytes() const;
-  /// Returns true while a dead letter of any queue is in no file yet.
-  bool keeps_letters() const;
 
   /// Returns true if all positions of a source below `end` are settled, late ranges included.
   static bool settled_below(LogSource& source, uint64_t end);
