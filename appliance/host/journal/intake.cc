@@ -7,11 +7,11 @@
 #include <algorithm>
 #include <boost/json.hpp>
 #include <cerrno>
+#include <charconv>
 #include <filesystem>
 #include <optional>
 
 #include "base/log.h"
-#include "base/number_text.h"
 #include "codec/json/read.h"
 #include "core/agent/source_name.h"
 #include "host/helper/descriptor.h"
@@ -26,14 +26,28 @@ namespace json = boost::json;
 
 uint64_t number_of(const json::object& entry, std::string_view name) {
   const json::value* found = entry.if_contains(name);
-  if (found && found->is_number()) return found->to_number<uint64_t>();
-  return number_at_start<uint64_t>(text_field(entry, name));  // journalctl writes numbers as texts
+  return found && found->is_number() ? found->to_number<uint64_t>() : 0;
 }
 
 std::optional<json::object> parse_entry(std::string_view text) {
   json::value value = parse_json(json::string_view(text.data(), text.size()));
   if (!value.is_object()) return std::nullopt;
   return std::move(value.get_object());
+}
+
+struct Sequence {
+  std::string id;
+  uint64_t number = 0;  // 0: unknown
+};
+
+/// A cursor begins with "s=<id>;i=<hexadecimal number>;". Only since version 254 does systemd print these as fields.
+Sequence sequence_in(std::string_view cursor) {
+  const size_t end = cursor.find(";i=");
+  if (!cursor.starts_with("s=") || end == std::string_view::npos) return {};
+  Sequence out{std::string(cursor.substr(2, end - 2))};
+  const std::string_view number = cursor.substr(end + 3);
+  std::from_chars(number.begin(), number.end(), out.number, 16);
+  return out;
 }
 
 /// Returns whether the delivery of an event could have caused the entry.
@@ -65,8 +79,8 @@ Result<> JournalIntake::open() {
       log_warn("journal_position_unreadable",
                {{"file", state_file_}, {"effect", "entries since the boot are read again"}});
     else
-      position_ = {text_field(*saved, "cursor"), text_field(*saved, "sequence_id"), number_of(*saved, "sequence"),
-                   number_of(*saved, "dropped"), number_of(*saved, "file_inode"),   number_of(*saved, "file_bytes")};
+      position_ = {text_field(*saved, "cursor"), number_of(*saved, "dropped"), number_of(*saved, "file_inode"),
+                   number_of(*saved, "file_bytes")};
   }
   find_unsaved_lines();
   return {};
@@ -101,19 +115,15 @@ void JournalIntake::take_position(std::string_view entry) {
   const auto parsed = parse_entry(entry);
   if (!parsed || text_field(*parsed, "__CURSOR").empty()) return;
   position_.cursor = text_field(*parsed, "__CURSOR");
-  position_.sequence_id = text_field(*parsed, "__SEQNUM_ID");
-  position_.sequence = number_of(*parsed, "__SEQNUM");
 }
 
 void JournalIntake::add(std::string_view text) {
   const auto entry = parse_entry(text);
   if (!entry) return drop(1);
-  const uint64_t sequence = number_of(*entry, "__SEQNUM");
-  const bool comparable = position_.sequence > 0 && text_field(*entry, "__SEQNUM_ID") == position_.sequence_id;
-  if (comparable && sequence > position_.sequence + 1) drop(sequence - position_.sequence - 1);
+  const Sequence last = sequence_in(position_.cursor);
   position_.cursor = text_field(*entry, "__CURSOR");
-  position_.sequence_id = text_field(*entry, "__SEQNUM_ID");
-  position_.sequence = sequence;
+  const Sequence next = sequence_in(position_.cursor);
+  if (last.number > 0 && next.id == last.id && next.number > last.number + 1) drop(next.number - last.number - 1);
   if (is_own(*entry)) return;
   lines_ += text;
   lines_ += '\n';
@@ -160,8 +170,6 @@ Result<> JournalIntake::commit() {
 Result<> JournalIntake::save() const {
   const std::string text = json::serialize(json::object{{"schema", 1},
                                                         {"cursor", position_.cursor},
-                                                        {"sequence_id", position_.sequence_id},
-                                                        {"sequence", position_.sequence},
                                                         {"dropped", position_.dropped},
                                                         {"file_inode", position_.file_inode},
                                                         {"file_bytes", position_.file_bytes}});

@@ -53,8 +53,6 @@ class JournalIntake {
  private:
   struct Position {
     std::string cursor;
-    std::string sequence_id;  // journald numbers entries within it; systemd 254 and newer
-    uint64_t sequence = 0;    // of the last entry; 0: unknown
     uint64_t dropped = 0;
     uint64_t file_inode = 0;  // the source file, and its size after the last commit
     uint64_t file_bytes = 0;

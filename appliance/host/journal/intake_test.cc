@@ -26,10 +26,15 @@ class JournalIntakeTest : public testing::Test {
     EXPECT_TRUE(out.open());
     return out;
   }
+  static std::string cursor(uint64_t number, const std::string& id = "a") {
+    std::ostringstream out;
+    out << "s=" << id << ";i=" << std::hex << number << ";b=1f;m=2e;t=3d;x=4c";
+    return out.str();
+  }
+  /// As systemd 252 prints it, without __SEQNUM.
   static std::string entry(uint64_t number, const std::string& unit = "cron.service", const std::string& id = "a") {
-    const std::string n = std::to_string(number);
-    return R"({"__CURSOR":"c)" + n + R"(","__SEQNUM":")" + n + R"(","__SEQNUM_ID":")" + id + R"(","_SYSTEMD_UNIT":")" +
-           unit + R"(","MESSAGE":"m)" + n + "\"}";
+    return R"({"__CURSOR":")" + cursor(number, id) + R"(","_SYSTEMD_UNIT":")" + unit + R"(","MESSAGE":"m)" +
+           std::to_string(number) + "\"}";
   }
   fs::path source() const { return base / "spool/journal/journal.log"; }
   std::string written() const {
@@ -48,28 +53,28 @@ TEST_F(JournalIntakeTest, entries_become_lines_and_the_position_survives) {
   intake.add(entry(2));
   ASSERT_TRUE(intake.commit());
   EXPECT_EQ(written(), entry(1) + "\n" + entry(2) + "\n");
-  EXPECT_EQ(open().cursor(), "c2");
+  EXPECT_EQ(open().cursor(), cursor(2));
   EXPECT_EQ(intake.dropped(), 0u);
 }
 
 TEST_F(JournalIntakeTest, an_interrupted_commit_writes_no_entry_twice) {
   fs::create_directories(base / "spool/journal");
   std::ofstream(source()) << entry(1) << "\n";
-  EXPECT_EQ(open().cursor(), "c1") << "the first commit was interrupted before it saved a position";
+  EXPECT_EQ(open().cursor(), cursor(1)) << "the first commit was interrupted before it saved a position";
   {
     JournalIntake killed = open();
     killed.add(entry(2));
     ASSERT_TRUE(killed.commit());
   }
   std::ofstream(source(), std::ios::app) << entry(3) << "\n";
-  EXPECT_EQ(open().cursor(), "c3");
+  EXPECT_EQ(open().cursor(), cursor(3));
   fs::rename(source(), base / "rotated");
-  EXPECT_EQ(open().cursor(), "c2") << "the saved position holds without the file";
+  EXPECT_EQ(open().cursor(), cursor(2)) << "the saved position holds without the file";
   std::ofstream(source()) << entry(4) << "\n{\"MESSAGE\":\"2 journal entries are missing\"}\n";
-  EXPECT_EQ(open().cursor(), "c4");
+  EXPECT_EQ(open().cursor(), cursor(4));
   std::ofstream(source()) << entry(4) << "\n" << entry(5).substr(0, 20);
   JournalIntake after_cut = open();
-  EXPECT_EQ(after_cut.cursor(), "c4") << "a line that was cut does not count";
+  EXPECT_EQ(after_cut.cursor(), cursor(4)) << "a line that was cut does not count";
   after_cut.add(entry(5));
   ASSERT_TRUE(after_cut.commit());
   EXPECT_TRUE(written().ends_with("\n" + entry(5) + "\n")) << written();
@@ -80,7 +85,7 @@ TEST_F(JournalIntakeTest, entries_of_the_node_itself_make_no_events) {
   intake.add(entry(1, "posthouse.service"));
   intake.add(entry(2, "posthouse-journal.service"));
   EXPECT_EQ(intake.buffered(), 0u);
-  EXPECT_EQ(intake.cursor(), "c2");
+  EXPECT_EQ(intake.cursor(), cursor(2));
   intake.add(entry(3, "posthouse-helper@1.service"));
   EXPECT_GT(intake.buffered(), 0u) << "actions of administrators are events";
   EXPECT_EQ(intake.dropped(), 0u);
