@@ -46,7 +46,6 @@ enum class DropReason : uint8_t {
   // Commands, in the datacenter
   command_expired,
   command_expired_by_setting,
-  command_expired_by_default,
   command_session_expired,
   command_unread_by_default,
   command_not_granted,
@@ -94,7 +93,7 @@ inline constexpr size_t kDropReasons = static_cast<size_t>(DropReason::count_);
 enum class ChosenBy : uint8_t {
   operators,  // by a setting or a command: no alarm
   client,     // by an expiry, a limit or a clean session: no alarm
-  defaults,   // an expiry that the operator has not set: a lasting warning
+  defaults,   // an expiry that the message has not brought, and its sender may not expect: a lasting warning
   nobody,     // a lasting alarm
 };
 
@@ -251,11 +250,9 @@ constexpr DropKind kind_of(DropReason reason) {
       return {"", "command_expired", client, kOfGateway, "command",
               "expired as their publisher requested", "mqtt_messages_dropped_total", "expired"};
     case command_expired_by_setting:
-      return {"", "command_expired_by_setting", operators, kOfGateway, "command",
-              "expired at receiver.peer.command_expiry", "mqtt_messages_dropped_total", "expired"};
-    case command_expired_by_default:
-      return {"commands_expired", "command_expired_by_default", defaults, kOfGateway, "command",
-              "expired at the default of receiver.peer.command_expiry", "mqtt_messages_dropped_total", "expired"};
+      return {"commands_expired", "command_expired_by_setting", defaults, kOfGateway, "command",
+              "without an expiry of their own expired at receiver.peer.command_expiry",
+              "mqtt_messages_dropped_total", "expired"};
     case command_session_expired:
       return {"commands_expired", "command_session_expired", defaults, kOfSession, "command",
               "expired, because their gateway was away for 30 days", "mqtt_messages_dropped_total", "session_ended"};

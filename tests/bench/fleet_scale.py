@@ -24,7 +24,7 @@ TREE = pathlib.Path(__file__).resolve().parents[2]
 IDLE_SECONDS = 30
 RUNS = 5
 COMMANDS = 1000
-GRANT = {"name": "gw-*", "commands": ["gateways/{node}/#", "all/#"]}
+GRANT = {"name": "gw-*", "commands": ["gateways/{node}/#", "all/#"], "command_expiry": "1h"}
 
 
 def processor_seconds(node):

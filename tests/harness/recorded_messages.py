@@ -21,7 +21,8 @@ class Commands(Backlog):
     def __init__(self, *arguments):
         super().__init__(*arguments)
         issue = Pki(self.net, "authority").issue
-        self.dc = self.net.node("dc", receiver={"dir": None, "peer": [{"name": "shop-*", "commands": ["shops/{node}/#"]}]},
+        grant = {"name": "shop-*", "commands": ["shops/{node}/#"], "command_expiry": "1h"}
+        self.dc = self.net.node("dc", receiver={"dir": None, "peer": [grant]},
                                 routes=[{"name": "all", "to": [{"mqtt": "{topic}"}]}], listener=True, tls=issue("dc"))
         upstream = {"addresses": [self.dc.link], "subscribe": [{"filter": "shops/{node}/#"}]}
         self.gateway = self.net.node("shop-1", upstreams={"dc": upstream}, listener=True, tls=issue("shop-1"),

@@ -7,7 +7,7 @@ from harness.pki import Pki
 from harness.reloads import changed, reload
 from harness.waiting import wait_until
 
-SHOPS = {"name": "shop-*", "commands": ["shops/{node}/#", "all/#"]}
+SHOPS = {"name": "shop-*", "commands": ["shops/{node}/#", "all/#"], "command_expiry": "1h"}
 RELAY = {"name": "relay*", "relays": ["*"], "relay_commands": ["shop-*"]}
 TO_MQTT = [{"name": "all", "to": [{"mqtt": "{topic}"}]}]
 DOOR = "shops/shop-1/door/set"

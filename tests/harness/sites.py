@@ -10,7 +10,7 @@ from harness.gate import Gate
 from harness.pki import Pki
 from harness.waiting import wait_until
 
-PEERS = [{"name": "shop-*", "commands": ["shops/{node}/#", "all/#"]},
+PEERS = [{"name": "shop-*", "commands": ["shops/{node}/#", "all/#"], "command_expiry": "30d"},
          {"name": "relay-*", "relays": ["*"], "relay_commands": ["shop-*"]}]
 # On a busy machine, the overload protection would drop retained values with QoS 0, and the births of Sparkplug.
 BROKER = {"workers": 4, "overload_protection": {"enable": False}}

@@ -200,7 +200,7 @@ def test_commands_pass_a_backlog_and_full_disks(shops, small_disk):  # noqa: F81
 
 
 def test_nodes_that_subscribe_to_each_other_make_no_loop(shops):
-    everything = {"name": "*", "commands": ["all/#"]}
+    everything = {"name": "*", "commands": ["all/#"], "command_expiry": "1h"}
     dc = shops.datacenter(everything)
     gateway = shops.gateway(dc, subscribe=[{"filter": "all/#"}], receiver={"peer": [everything]}, routes=TO_MQTT)
     reload(dc, {**dc.tables, "upstream": [{"name": "back", "addresses": [gateway.link], "subscribe": [{"filter": "all/#"}]}]})
@@ -271,6 +271,7 @@ def test_commands_come_from_any_node_of_a_cluster_and_survive_the_loss_of_one(ne
 @pytest.mark.parametrize("peer, text", [({"commands": ["shops/{site}/#"]}, "unknown placeholder"),
                                         ({"commands": ["$share/g/x"]}, "not a topic filter for commands"),
                                         ({"send_commands": ["shops/#/x"]}, "not a topic filter for commands"),
+                                        ({"commands": ["shops/{node}/#"]}, "`commands` needs `command_expiry`"),
                                         ({"relay_commands": ["shops/#"]}, "names of gateways")])
 def test_a_wrong_grant_is_an_error(shops, peer, text):
     node = shops.net.node("dc", receiver={"peer": [{"name": "a", **peer}]}, routes=TO_MQTT, tls=shops.issue("dc"))

@@ -145,7 +145,7 @@ def test_a_grant_covers_its_topics_and_only_the_peers_own_messages(shops):
 
 
 def test_a_grant_with_a_placeholder_lets_shops_share_a_topic(shops):
-    dc = shops.datacenter({"name": "shop-*", "commands": ["shops/news/#"], "send_commands": ["shops/news/{node}"]})
+    dc = shops.datacenter({**SHOPS, "commands": ["shops/news/#"], "send_commands": ["shops/news/{node}"]})
     gateways = [shops.gateway(dc, name=name, subscribe=[{"filter": "shops/news/#"}]) for name in ("shop-1", "shop-2")]
     wait_subscribed(*gateways)
     application = shops.client(dc, "shops/#")

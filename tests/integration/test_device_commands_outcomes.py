@@ -90,7 +90,7 @@ def test_an_expiry_by_the_default_raises_an_alarm_while_the_gateway_stays_away(s
     dc.stop()
     dc.launch(**shifted_clock("+2h"))
     dc.wait_ready()
-    wait_drops(dc, command_expired_by_default=7)
+    wait_drops(dc, command_expired_by_setting=7)
     wait_alarm(dc, "commands_expired", "7 commands")
 
 

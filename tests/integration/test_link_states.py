@@ -80,7 +80,7 @@ def test_the_state_passes_a_relay(shops):
 
 
 def test_the_topic_obeys_the_grant_and_state_remote_and_is_no_command(shops):
-    peer = {"name": "shop-*", "topics": ["gateways/{node}/#"], "commands": ["gateways/#"]}
+    peer = {"name": "shop-*", "topics": ["gateways/{node}/#"], "commands": ["gateways/#"], "command_expiry": "1h"}
     dc = shops.datacenter(peer)
     there = Watcher(shops, dc)
     commanded = shops.gateway(dc, name="shop-5", subscribe=[{"filter": "gateways/#"}])

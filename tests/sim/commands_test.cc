@@ -29,6 +29,7 @@ struct CommandPath {
 [[receiver.peer]]
 name = "shop"
 commands = ["to/{node}/#"]
+command_expiry = "1h"
 [[receiver.peer]]
 name = "relay"
 relay_commands = ["shop"]

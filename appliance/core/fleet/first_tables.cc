@@ -52,7 +52,7 @@ std::string gateway_grant(const std::string& names, bool commands) {
   if (!commands) return out;
   std::vector<std::string> filters;
   for (const CommandFilter& one : command_filters()) filters.push_back("\"" + one.filter + "\"");
-  return out + "commands = [" + join_texts(filters) + "]\n";
+  return out + "commands = [" + join_texts(filters) + "]\ncommand_expiry = \"1h\"\n";
 }
 
 std::string datacenter_routes() {

@@ -39,6 +39,10 @@ void check_grants(const Peer& peer, const At& at, Diagnostics& out) {
   check_command_count(peer.commands.size(), at.place("commands"), out);
   for (size_t i = 0; i < peer.commands.size(); ++i)
     check_link_filter(peer.commands[i], nullptr, at.item("commands", i), out);
+  // No default suits both a door, which must not open hours late, and a price list, which must arrive.
+  if (!peer.commands.empty() && !at.has("command_expiry"))
+    out.unsafe(at.place("commands"), "`commands` needs `command_expiry`, the time for which they wait for the peer",
+               R"(add command_expiry = "1h" for commands that must not run late, or "30d" for mirrored topics)");
   check_command_count(peer.send_commands.size(), at.place("send_commands"), out);
   for (size_t i = 0; i < peer.send_commands.size(); ++i)
     check_link_filter(peer.send_commands[i], nullptr, at.item("send_commands", i), out);

@@ -281,8 +281,10 @@ const Table<Peer>& peer_table() {
                 "Topic filters of this node's broker that the peer may get over its link, also through a relay. {node} "
                 "stands for the name in its certificate. Default: none.")
               .like("[\"shops/{node}/#\"]"),
-          duration("command_expiry", &Peer::command_expiry, 1s, 30 * kDay,
-                   "Time for which a command without an expiry of its own waits for the peer."),
+          duration(
+              "command_expiry", &Peer::command_expiry, 1s, 30 * kDay,
+              "Time for which a command without an expiry of its own waits for the peer. Required with `commands`: "
+              "\"1h\" suits commands that must not run late, and \"30d\" mirrored topics."),
           texts("relay_commands", &Peer::relay_commands,
                 "Patterns for the names of gateways whose commands the peer may carry, and so read. Default: none.")
               .like("[\"shop-*\"]"),

@@ -118,7 +118,7 @@ constexpr AlarmKind kAlarmKinds[] = {
      "Send those again that have not run, then run `posthouse alarms resolve commands_dropped`."},
     {"commands_expired", Severity::warning,
      "Commands without an expiry of their own did not reach their gateway or device in time.",
-     "Give commands an expiry, or set receiver.peer.command_expiry. Then run `posthouse alarms resolve "
+     "Give commands an expiry, or raise receiver.peer.command_expiry. Then run `posthouse alarms resolve "
      "commands_expired`."},
     {"commands_interrupted", Severity::warning,
      "The link is up, but brings no commands. They wait in the datacenter until they expire.",

@@ -16,7 +16,6 @@ link::CommandFate fate_of(DropReason why) {
     case DropReason::message_expired:
     case DropReason::command_expired:
     case DropReason::command_expired_by_setting:
-    case DropReason::command_expired_by_default:
     case DropReason::command_session_expired:
     case DropReason::command_unread_by_default:
       return link::CommandFate::expired;

@@ -35,7 +35,7 @@ class GatewayClient final : public port::Connection, private session::MessageTak
 
   /// `expiry`: of the gateway's commands without their own.
   static Duration life_of(Worker& worker, const session::Message& message, bool retain, Duration expiry);
-  static session::SessionDrop cause_of_expiry(const session::Message& message, Duration expiry);
+  static session::SessionDrop cause_of_expiry(const session::Message& message);
 
   // port::Connection
   void send(Slice bytes) override { send_copy(bytes.view()); }

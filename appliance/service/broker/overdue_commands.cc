@@ -126,7 +126,7 @@ bool OverdueCommands::judge(Pass& pass, const Client& client, const session::Kep
     const std::optional<Duration> expiry = expiry_of(subject);
     if (!expiry && !message.expiry) return false;
     life = GatewayClient::life_of(worker_, message, entry.retain, expiry.value_or(Duration()));
-    why = GatewayClient::cause_of_expiry(message, expiry.value_or(Duration()));
+    why = GatewayClient::cause_of_expiry(message);
   } else {
     pass.found = pass.found || message.command != nullptr;
     // A device may hold the packet id of a sent command with QoS 2. Its session releases that when it returns.
