@@ -100,7 +100,9 @@ void Fleet::publish_states() {
   states_.tick({.settings = events.settings(),
                 .links = events.targets().links(),
                 .server = input ? &input->server() : nullptr,
-                .broker = assembly_.broker() ? &assembly_.broker()->sink() : nullptr});
+                .broker = assembly_.broker() ? &assembly_.broker()->sink() : nullptr,
+                .wills = assembly_.storage().remote_wills(),
+                .answer = std::bind_front(&relay::RetainedExchange::pass_back, events.targets().retained())});
 }
 
 void Fleet::stop() {

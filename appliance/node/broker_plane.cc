@@ -85,7 +85,9 @@ replica::Policy replica_policy(const settings::Cluster& from) {
 
 bool has_any_link(const settings::Settings& settings) {
   return (settings.receiver && !settings.receiver->link.empty()) ||
-         std::ranges::count(settings.upstreams, settings::Protocol::link, &settings::Upstream::protocol) > 0;
+         std::ranges::any_of(settings.upstreams, [](const settings::Upstream& u) {
+           return u.protocol == settings::Protocol::link || u.protocol == settings::Protocol::mqtt;
+         });
 }
 
 bool publishes_events(const settings::Route& route) {

@@ -206,7 +206,9 @@ Result<> EventPaths::connect(const BrokerSide& broker, EventTls tls, LineInputs&
                                      .cluster = broker.cluster.peers,
                                      .retained = broker.retained}));
   interest_->on_remote_change = [this] {
-    if (targets_->retained()) targets_->retained()->compare_routes();
+    if (!targets_->retained()) return;
+    targets_->retained()->compare_routes();
+    targets_->retained()->compare_wills();
   };
   tap_->on_far_value = [this](Age age) {
     if (targets_->retained()) targets_->retained()->published_value(age);

@@ -17,7 +17,7 @@ bool relays_to_link(const settings::Settings& settings, const settings::Route& r
 
 }  // namespace
 
-std::unique_ptr<relay::RetainedExchange> open_retained_exchange(const TargetsContext& context) {
+Result<std::unique_ptr<relay::RetainedExchange>> open_retained_exchange(const TargetsContext& context) {
   const settings::Settings& settings = context.settings;
   Storage& storage = context.storage;
   const bool relays =
@@ -45,8 +45,12 @@ std::unique_ptr<relay::RetainedExchange> open_retained_exchange(const TargetsCon
             [links](uint64_t sequence) {
               return std::ranges::any_of(links, [&](auto* link) { return link->main().settled() > sequence; });
             }};
+    auto wills = std::make_unique<relay::RouteWills>(offers, storage.id(), context.retained->wills(),
+                                                     context.ports.loop, storage.committer());
+    PH_TRY(wills->load(context.ports.store));
     out->add_route(std::make_unique<relay::RouteOffers>(std::move(offers), storage.id(), *context.retained,
-                                                        context.ports.loop, storage.committer()));
+                                                        context.ports.loop, storage.committer()),
+                   std::move(wills));
   }
   return out;
 }

@@ -8,7 +8,7 @@
 
 namespace ph::node {
 
-/// The result refers to the queues and the tap of `context`.
-std::unique_ptr<relay::RetainedExchange> open_retained_exchange(const TargetsContext& context);
+/// The result refers to the queues and the tap of `context`. Errors: of the store.
+Result<std::unique_ptr<relay::RetainedExchange>> open_retained_exchange(const TargetsContext& context);
 
 }  // namespace ph::node

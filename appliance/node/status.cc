@@ -134,6 +134,7 @@ void fill_services(const Assembly& assembly, admin::Status& s) {
   broker::LinkMessageStats of_links = plane->broker().indexes().backlog.stats();
   of_links.subscriptions_unrecorded = plane->broker().indexes().history.refused();
   admin::append(*s.mqtt, of_links);
+  admin::append(*s.mqtt, assembly.storage().remote_wills().counters());
   if (const relay::LocalInterest* local = events.interest().local())
     s.mqtt->push_back({"interest_overflows",
                        {"interest_overflows_total", "Times that clients had more filters than a peer is sent."},

@@ -38,6 +38,8 @@ Result<std::unique_ptr<Storage>> Storage::open(const settings::Node& settings, c
   PH_TRY(out->consumers_->load(ports.store));
   out->tables_ = std::make_unique<table::TableStore>(ports.loop, ports.disk, ports.store);
   PH_TRY(out->tables_->load());
+  out->remote_wills_ = std::make_unique<relay::RemoteWills>(ports.loop, *out->committer_);
+  PH_TRY(out->remote_wills_->load(ports.store));
   return out;
 }
 

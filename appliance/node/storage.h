@@ -15,6 +15,7 @@
 #include "core/settings/settings.h"
 #include "node/clock_keeper.h"
 #include "node/ports.h"
+#include "service/events/remote_wills.h"
 #include "service/link/request_desk.h"
 #include "service/mirror/status.h"
 #include "store/chunk/consumers.h"
@@ -55,6 +56,7 @@ class Storage {
   link::Reports& reports() { return reports_; }
   /// Returns the gateways of the fleet, which daemon/fleet.h keeps on disk.
   fleet::Registry& gateways() { return gateways_; }
+  relay::RemoteWills& remote_wills() const { return *remote_wills_; }
   relay::RequestDesk& desk() { return desk_; }
   /// Returns the totals of mirrored spools, which are kept like the reports.
   mirror::Counters& mirror_totals() { return mirror_totals_; }
@@ -88,6 +90,7 @@ class Storage {
   std::unique_ptr<dead_letter::DeadLetterFiles> dead_letters_;
   std::unique_ptr<chunk::Consumers> consumers_;
   std::unique_ptr<table::TableStore> tables_;
+  std::unique_ptr<relay::RemoteWills> remote_wills_;
 };
 
 }  // namespace ph::node

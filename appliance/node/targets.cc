@@ -62,7 +62,9 @@ relay::OutputContext output_context(const settings::Upstream& upstream, const Ta
                            .kafka = ports.kafka,
                            .clock = &context.storage.clock(),
                            .renewed_ids = &renewed_ids,
-                           .level = &context.storage.data_level()};
+                           .level = &context.storage.data_level(),
+                           .retained = context.retained,
+                           .tap = context.tap};
   for (const RetryQueue& q : context.queues.received())
     if (q.route == relay::received_name(upstream.name))
       out.received = {.log = q.log.get(),
@@ -120,7 +122,7 @@ Result<std::unique_ptr<relay::CommandInbox>> open_inbox(const settings::Upstream
 Result<std::unique_ptr<Targets>> Targets::open(const TargetsContext& context) {
   std::unique_ptr<Targets> out(new Targets(context.settings));
   out->commands_ = command_switch(context);
-  out->retained_ = open_retained_exchange(context);
+  PH_ASSIGN(out->retained_, open_retained_exchange(context));
   relay::RetainedExchange* const retained = out->retained_.get();
   out->commands_->on_compare = std::bind_front(&relay::RetainedExchange::take, retained);
   out->connections_watch_ = out->commands_->watch([retained](const std::string&) { retained->connected(); });
@@ -128,7 +130,7 @@ Result<std::unique_ptr<Targets>> Targets::open(const TargetsContext& context) {
     for (port::EventSource* s : sources_of("files", context))
       out->outputs_.push_back(
           std::make_unique<relay::FilesTarget>(*s, *context.files, context.storage.committer(), context.ports.loop));
-  if (context.broker) out->open_mqtt(context);
+  if (context.broker) PH_TRY(out->open_mqtt(context));
   out->renewed_ids_ =
       std::make_unique<relay::RenewedIds>(context.storage.id(), context.ports.loop, context.ports.store);
   PH_TRY(out->renewed_ids_->load());
@@ -142,7 +144,8 @@ Result<std::unique_ptr<Targets>> Targets::open(const TargetsContext& context) {
   return out;
 }
 
-void Targets::open_mqtt(const TargetsContext& context) {
+Result<> Targets::open_mqtt(const TargetsContext& context) {
+  std::set<uint64_t> ids;
   const settings::Node& node = settings_.node;
   const envelope::Here here{context.storage.id(), node.name, node.site, &context.storage.data_level()};
   for (const auto& r : settings_.routes)
@@ -156,8 +159,15 @@ void Targets::open_mqtt(const TargetsContext& context) {
           target->clock = &context.storage.clock();
           target->sender_of = std::bind_front(&relay::CommandSwitch::sender_of, commands_.get());
           if (context.retained)
-            target->retained = {context.retained, std::bind_front(&relay::RetainedExchange::answer, retained_.get()),
-                                std::bind_front(&relay::RetainedExchange::published_value, retained_.get())};
+            target->retained = {
+                .state = context.retained,
+                .answer = std::bind_front(&relay::RetainedExchange::answer, retained_.get()),
+                .published_value = std::bind_front(&relay::RetainedExchange::published_value, retained_.get()),
+                .wills = &context.storage.remote_wills(),
+                .ask_for_wills = std::bind_front(&relay::RetainedExchange::pass_back, retained_.get())};
+          target->published = std::make_unique<relay::PublishedMark>(r.name, t.name(), context.storage.committer());
+          PH_TRY(target->published->load(context.ports.store));
+          ids.insert(target->id());
           target->set_node_name(node.name);
           outputs_.push_back(std::move(target));
         }
@@ -166,10 +176,12 @@ void Targets::open_mqtt(const TargetsContext& context) {
   for (const RetryQueue& q : context.queues.received()) {
     auto target = std::make_unique<relay::MqttTarget>("{topic}", *q.source, *context.broker, context.ports.loop,
                                                       context.tap, node.site);
-    target->retained.state = context.retained;
+    target->retained = {.state = context.retained, .of_bridge = true};
     target->clock = &context.storage.clock();
     outputs_.push_back(std::move(target));
   }
+  context.storage.remote_wills().keep_targets(ids);
+  return {};
 }
 
 Result<> Targets::open_link(const settings::Upstream& from, const TargetsContext& context) {

@@ -74,7 +74,7 @@ class Targets {
 
  private:
   port::Network& new_network(const Ports& ports);
-  void open_mqtt(const TargetsContext& context);
+  Result<> open_mqtt(const TargetsContext& context);
   Result<> open_link(const settings::Upstream& from, const TargetsContext& context);
   Result<> open_server(const settings::Upstream& from, const TargetsContext& context);
 

@@ -64,10 +64,20 @@ struct Message {
   std::shared_ptr<const std::string> provenance{};
   uint32_t path = 0;  // to a sink: link::RetainedPath of a retained message from a link
   // To a sink: a comparison has found this retained value. It is published only if it replaces the present one.
-  bool offered = false;
-  std::string command{};     // to a sink: the encoded link::CommandMark of a command; empty: it has none
-  bool second_hand = false;  // of an offered value: it was not published at the node that offers it
+  // `second_hand`: it was not published at the node that offers it.
+  enum class Offer : uint8_t { none, first_hand, second_hand };
+  Offer offer = Offer::none;
+  std::string command{};       // to a sink: the encoded link::CommandMark of a command; empty: it has none
+  bool keeps_command = false;  // to a sink: it is not retained in the place of a message that may become a command
 };
+
+constexpr Message::Offer offer_of(bool offered, bool second_hand) {
+  if (!offered) return Message::Offer::none;
+  return second_hand ? Message::Offer::second_hand : Message::Offer::first_hand;
+}
+
+/// The Message::ungranted_sender of a message that nobody has tried to send as a command. No name has a space.
+inline constexpr std::string_view kNoSender = "no sender";
 
 namespace errors {
 /// Error of a tap for messages that do not fit into the event plane at any time.

@@ -14,6 +14,8 @@
 
 namespace ph::port {
 
+class ClientWills;
+
 class RetainedState {
  public:
   /// Finds the values and deletions of some filters in steps. One that changes meanwhile may be left out.
@@ -31,6 +33,9 @@ class RetainedState {
   };
 
   virtual ~RetainedState() = default;
+
+  /// Returns the wills that routes take. They are state of this site, too.
+  virtual ClientWills& wills() = 0;
 
   /// Returns false while the data level allows no stamps.
   virtual bool compares() const = 0;

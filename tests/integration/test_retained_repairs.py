@@ -68,3 +68,16 @@ def test_a_command_with_qos_0_does_not_run_late_but_a_retained_one_arrives(sites
         device.wait(lambda: (MARK, 2) in device.received)
         assert device.received == [(MARK, 2)]
     assert [alarm for node in (dc, gateway) for alarm in node.status()["alarms"] if "command" in alarm["code"]] == []
+
+
+@pytest.mark.parametrize("text", ["forged", ""], ids=["value", "deletion"])
+def test_a_shop_does_not_replace_the_retained_command_of_another_one(sites, text):
+    door = "shops/shop-2/door/set"
+    dc = sites.datacenter()
+    gateway = sites.gateway(dc, topics=["shops/#"])
+    publish(dc, {door: "open", LAMP: "on"})
+    wait_retained(gateway, {LAMP: "on"})
+    publish(gateway, {door: text, LAMP: "off"})
+    wait_retained(dc, {door: "open", LAMP: "off"})
+    wait_retained(sites.gateway(dc, name="shop-2"), {door: "open"})
+    assert f"command_denied sender=shop-1 topic={door}" in dc.log()

@@ -11,22 +11,24 @@ from harness.net import Net
 from harness.node import binary
 from harness.pki import Pki
 from harness.recipes import Recipe
-from harness.sites import BROKER, WAIT, retained
+from harness.sites import BROKER, WAIT, Cable, retained
 from harness.sparkplug import BIRTH, Program
 from harness.waiting import wait_until
 
 
 @pytest.fixture
 def nodes(tmp_path):
-    """The datacenter and the gateway. Only the datacenter runs."""
+    """The datacenter, the gateway, and the cable between them. Only the datacenter runs."""
     net = Net(binary(), tmp_path, random.Random())
     issue = Pki(net, "authority").issue
     here, there = map(tomllib.loads, Recipe("Sparkplug", "clients.md").toml[1:])
     dc = net.node("dc", receiver={"dir": None, **there["receiver"]}, routes=there["route"], listener=True, tls=issue("dc"),
                   broker=BROKER)
-    gateway = net.node("shop-17", upstreams={"dc": {**here["upstream"][0], "addresses": [dc.link]}}, routes=here["route"],
-                       listener=True, tls=issue("shop-17"), broker=BROKER)
-    yield dc.start(), gateway
+    cable = Cable(net.ports.take(), dc.link_port)
+    gateway = net.node("shop-17", upstreams={"dc": {**here["upstream"][0], "addresses": [f"127.0.0.1:{cable.port}"]}},
+                       routes=here["route"], listener=True, tls=issue("shop-17"), broker=BROKER)
+    yield dc.start(), gateway, cable
+    cable.cut()
     net.end()
 
 
@@ -35,7 +37,7 @@ def is_online(node):
 
 
 def test_a_host_application_follows_an_edge_node_at_another_site(nodes):
-    dc, gateway = nodes
+    dc, gateway, _ = nodes
     with contextlib.ExitStack() as stack:
         host = stack.enter_context(contextlib.closing(Program("host", dc.mqtt_port, dc.folder)))
         wait_until(lambda: is_online(dc), WAIT, "the host application is online")
@@ -56,3 +58,23 @@ def test_a_host_application_follows_an_edge_node_at_another_site(nodes):
         assert (death["type"], death["bdSeq"]) == ("NDEATH", seen[0]["bdSeq"]) and death["bdSeq"] is not None
         host.process.kill()
         wait_until(lambda: is_online(gateway) is False, WAIT, "the will of the host application is retained at the gateway")
+
+
+def test_a_host_application_sees_a_death_and_a_new_birth_across_a_cut(nodes):
+    dc, gateway, cable = nodes
+    with contextlib.ExitStack() as stack:
+        host = stack.enter_context(contextlib.closing(Program("host", dc.mqtt_port, dc.folder)))
+        wait_until(lambda: is_online(dc), WAIT, "the host application is online")
+        gateway.start()
+        wait_until(lambda: is_online(gateway), WAIT, "the gateway has the retained STATE")
+        stack.enter_context(contextlib.closing(Program("edge", gateway.mqtt_port, gateway.folder)))
+        birth = host.wait_lines(len(BIRTH))[0]
+
+        cable.cut()
+        (death,) = host.wait_lines(len(BIRTH) + 1)[len(BIRTH):]
+        assert (death["type"], death["bdSeq"]) == ("NDEATH", birth["bdSeq"])
+        assert is_online(gateway)
+
+        cable.open()
+        seen = host.wait_lines(2 * len(BIRTH) + 2)[len(BIRTH) + 1:]
+        assert [(one["type"], one.get("device")) for one in seen[:len(BIRTH) + 1]] == [("NDEATH", None), *BIRTH]

@@ -456,7 +456,7 @@ void Client::on_connack(const mqtt::Connack& packet, Instant now) {
     if (!first) ++stats_.sessions_lost;
     inbox_.clear();
     resetting_ = true;
-    effects_.push_back(effect::Reset{});
+    effects_.push_back(effect::Reset{retain_available_});
   }
   state_ = State::preparing;
   prepared(now);

@@ -95,7 +95,10 @@ struct Store {  // the message, with the packet id for QoS 2 in the same commit;
 struct Release {  // delete the stored packet id, then call released()
   uint16_t packet_id = 0;
 };
-struct Reset {};  // delete all stored packet ids, then call reset_done()
+/// The broker has begun a new session. Delete all stored packet ids, then call reset_done().
+struct Reset {
+  bool retains = false;  // it takes retained messages
+};
 }  // namespace effect
 using Effect =
     std::variant<effect::Connect, effect::Disconnect, effect::Send, effect::Store, effect::Release, effect::Reset>;

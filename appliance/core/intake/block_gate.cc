@@ -171,7 +171,8 @@ BlockGate::Passed BlockGate::pass(const event::Block& block, bool again) {
     Passed out = pass_message(std::move(offer->message), again);
     if (had_stamp) std::erase_if(out.blocks, [](const event::Block& message) { return !message.stamp; });
     for (event::Block& message : out.blocks)
-      message = event::wrap_value({std::move(message), offer->second_hand, offer->returned});
+      message =
+          event::wrap_value({std::move(message), offer->second_hand, offer->returned, offer->will, offer->will_delay});
     out.counts.dropped = 0;
     return out;
   }

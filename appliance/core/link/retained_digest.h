@@ -89,15 +89,18 @@ inline constexpr size_t kBeatenValuesPerFrame = 256;  // of about 40 bytes
 
 /// The body of a COMPARE frame, which travels against the direction of the events.
 struct RetainedRequest {
-  /// The marks of nodes (codec/event/passed_nodes.h). With `differing` or `beaten`, those that the summary or the
-  /// values have passed, of which each node removes its own from the end. Otherwise those that this request has passed.
+  /// The marks of nodes (codec/event/passed_nodes.h). In an answer, those that the summary, the values or the wills
+  /// have passed, of which each node removes its own from the end. Otherwise those that this request has passed.
   std::string marks;
   std::string category;
-  /// The digests of the origins whose sums differ. If this and `beaten` are empty, each sender is asked for a new
-  /// summary.
-  std::vector<RetainedParts> differing;
+  std::vector<RetainedParts> differing;  // the digests of the origins whose sums differ
   std::vector<BeatenValue> beaten;
-  PH_FIELDS(marks, category, differing, peer::kMayEnd, beaten)
+  std::vector<uint64_t> published_wills;  // the ids of those that the receiver has published
+  bool wills_differ = false;
+  PH_FIELDS(marks, category, differing, peer::kMayEnd, beaten, published_wills, wills_differ)
+
+  /// Returns false if it asks each sender for a new summary.
+  bool is_answer() const { return !differing.empty() || !beaten.empty() || !published_wills.empty() || wills_differ; }
 };
 
 }  // namespace ph::link

@@ -87,9 +87,10 @@ struct Message {
   // on disk and at other nodes. A message that has it has no `quota`.
   std::shared_ptr<const std::string> ungranted_sender{};
   bool from_link = false;  // port::Message::from_link; only in memory
-  bool offered = false;    // port::Message::offered; only in memory, like the next
+  bool offered = false;    // port::Message::offer; only in memory, like the next
   bool second_hand = false;
-  bool raised = false;  // its version was raised after its PUBLISH; only in memory
+  bool keeps_command = false;  // port::Message::keeps_command; only in memory
+  bool raised = false;         // its version was raised after its PUBLISH; only in memory
   Lifetime lifetime = Lifetime::message;
   bool age_exact = true;        // false: it was published at `received` or earlier
   RetainedStamp stamp{};        // of a retained message or deletion

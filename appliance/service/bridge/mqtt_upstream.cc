@@ -133,7 +133,9 @@ void MqttUpstream::apply(bridge::Effect& effect) {
       pump_.soon();
     });
     queue_ ? queue_->release(release->packet_id, released) : released();
-  } else if (std::holds_alternative<fx::Reset>(effect)) {
+  } else if (const auto* reset = std::get_if<fx::Reset>(&effect)) {
+    for (const auto& [route, messages] : options_.messages)
+      if (messages.copies && reset->retains) messages.copies->send_all();
     auto done = guarded(token_, [this] {
       client_.reset_done(loop_.now());
       pump_.soon();
@@ -165,6 +167,7 @@ void MqttUpstream::connect() {
 }
 
 void MqttUpstream::on_open(port::Connection&) {
+  feeder_.connected_at = loop_.now();
   client_.opened(*login_, loop_.now());
   pump_.soon();
 }
@@ -245,6 +248,12 @@ UpstreamStatus MqttUpstream::status() const {
 
 std::vector<MetricValue> MqttUpstream::metrics() const {
   std::vector<MetricValue> out = values_of(client_.stats());
+  uint64_t copies = 0;
+  for (const auto& [route, messages] : options_.messages) copies += messages.copies ? messages.copies->sent() : 0;
+  out.push_back({"retained_copies",
+                 {"bridge_retained_copies_total", "Retained values that were sent besides the messages of routes."},
+                 {},
+                 copies});
   if (!queue_) return out;
   for (const MetricValue& value : values_of(queue_->stats())) out.push_back(value);
   return out;

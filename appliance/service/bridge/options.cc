@@ -89,6 +89,20 @@ BridgeQueueOptions bridge_queue_options(const settings::Settings& settings, cons
   return out;
 }
 
+Result<> add_retained_copies(const OutputContext& context, const NodeId& broker, MqttUpstreamOptions& to) {
+  const std::vector<settings::Route>& routes = context.settings.routes;
+  for (size_t i = 0; context.retained && to.client.retain && i < routes.size(); ++i) {
+    const auto messages = to.messages.find(routes[i].name);
+    if (messages == to.messages.end() || routes[i].topics.empty()) continue;
+    messages->second.copies =
+        std::make_shared<RetainedCopies>(RetainedCopies::Route{routes[i].name, to.name, routes[i].topics, broker,
+                                                               std::bind_front(&Tap::block_of, context.tap, i)},
+                                         *context.retained, context.loop, context.committer);
+    PH_TRY(messages->second.copies->load(context.store));
+  }
+  return {};
+}
+
 }  // namespace
 
 Result<std::unique_ptr<UpstreamOutput>> open_bridge_output(const OutputContext& context) {
@@ -101,6 +115,7 @@ Result<std::unique_ptr<UpstreamOutput>> open_bridge_output(const OutputContext& 
     messages.clock = context.clock;
     messages.here = context.here();
   }
+  PH_TRY(add_retained_copies(context, broker, options));
   options.login = [login = from.login, read = context.read_secret]() -> Result<bridge::Login> {
     bridge::Login out;
     if (!login.username.empty()) out.username = login.username;

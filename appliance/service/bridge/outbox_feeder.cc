@@ -22,6 +22,7 @@ constexpr std::string_view kSharedQueue = "#";  // for the topics that get no pa
 constexpr Backoff kProbeDelay{250ms, 15s};      // a probe costs two syncs, and with some brokers the connection
 constexpr Duration kProbeSpread = 250ms;        // for each other denied topic, so that probes leave room for messages
 constexpr Duration kProbeSpreadMax = 1min;
+constexpr Duration kLateAfter = 1s;  // a retained message that has waited so long may have a successor
 
 std::string topic_of(const event::Block& block, const MessageOptions& options) {
   std::string_view topic = block.topic;
@@ -65,6 +66,9 @@ void OutboxFeeder::start(const std::vector<port::EventSource*>& sources) {
     DeliveryQueue& queue = queues_.emplace_back(options_, *this, *source, obsolete_);
     for (const port::OpenStream& s : queue.open_streams()) open[s.stream] = {&queue, s.settled};
   }
+  route_queues_ = queues_.size();
+  for (const auto& [route, messages] : routes_)
+    if (messages.copies) (void)queues_.emplace_back(options_, *this, *messages.copies, obsolete_).open_streams();
   for (const bridge::Outbox::Restored& r : outbox_.restored()) {
     const auto it = open.find(r.stream);
     if (it == open.end() || r.first.position < it->second.second)
@@ -86,6 +90,7 @@ void OutboxFeeder::stop() {
 
 OutboxFeeder::Stream& OutboxFeeder::stream_of(StreamId id, DeliveryQueue& queue) {
   const auto [stream, fresh] = streams_.try_emplace(id, Stream{id, &queue, &routes_[queue.source().route()]});
+  stream->second.is_copies = &queue.source() == stream->second.options->copies.get();
   // The id of the stream has to be on disk before its packet ids refer to it.
   if (fresh)
     queue.source().will_use(id, traits.name, guarded(token_, [this, id] {
@@ -109,11 +114,15 @@ Instant OutboxFeeder::feed() {
   const Instant due = probe();
   read_ready();
   int pulls = 0;
-  for (size_t idle = 0; idle < queues_.size() && ready_.empty() && reachable() && pulls < kBatchesPerTurn;) {
-    idle = pull(queues_[next_queue_++ % queues_.size()]) ? 0 : idle + 1;
+  const auto has_room = [&] { return ready_.empty() && reachable() && pulls < kBatchesPerTurn; };
+  for (size_t idle = 0; idle < route_queues_ && has_room();) {
+    idle = pull(queues_[next_queue_++ % route_queues_]) ? 0 : idle + 1;
     pulls += idle == 0;
     read_ready();
   }
+  // Copies of retained values follow the backlog, which has older ones.
+  for (size_t i = route_queues_; i < queues_.size(); ++i)
+    for (; has_room() && pull(queues_[i]); ++pulls) read_ready();
   if (pulls == kBatchesPerTurn) wake();
   return due;
 }
@@ -234,6 +243,10 @@ void OutboxFeeder::read_message(uint64_t number, Work& work) {
     if (const auto parked = stream.queue->source().parked(message.topic); parked && parked->stream != stream.id)
       park(item, message.topic);  // behind the earlier ones
   message.skipped = known || item.fate != Fate::delivered;
+  if (message.retain && !message.skipped && stream.options->copies && !stream.is_copies) {
+    const Duration age = age_of(entry.block, stream.options->clock, loop.now(), loop.wall_now()).time;
+    stream.options->copies->note_sent(entry.block, age > std::min(loop.now() - connected_at, kLateAfter));
+  }
   work.awaits_record |= restored;
   ++work.in_runs;
   stream.messages.push_back(std::move(message));
@@ -295,7 +308,7 @@ void OutboxFeeder::refused(Stream& stream, Run& run, size_t index, const std::st
   if (item.fate != Fate::delivered) return;
   item.fate = Fate::refused;
   item.reason = reason;
-  if (!reason.contains(kDenial)) return;
+  if (!reason.contains(kDenial) || stream.is_copies) return;
   const std::string topic = topic_of(item.piece.entry->block, *stream.options);
   if (stream.topic.empty() && stream.queue->pause(stream.id, topic)) stream.topic = topic;
   const bool had_queue = stream.queue->source().parked(topic).has_value();

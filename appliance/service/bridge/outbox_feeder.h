@@ -8,6 +8,7 @@
 #include "base/elapsed_clock.h"
 #include "core/bridge/outbox.h"
 #include "core/envelope/envelope.h"
+#include "service/bridge/retained_copies.h"
 #include "service/events/delivery_queue.h"
 
 namespace ph::relay {
@@ -22,6 +23,7 @@ struct MessageOptions {
   std::optional<envelope::Here> envelope{};  // nullopt: payloads stay as they are
   const ElapsedClock* clock = nullptr;
   envelope::Here here{};
+  std::shared_ptr<RetainedCopies> copies{};  // null: the route has no topics, or the node no broker
 };
 
 class OutboxFeeder final : public DeliveryTarget {
@@ -30,6 +32,7 @@ class OutboxFeeder final : public DeliveryTarget {
                bridge::Outbox& outbox, port::Loop& on);
 
   void start(const std::vector<port::EventSource*>& sources);
+  Instant connected_at{};  // of the present connection
   /// Adds a bounded amount of messages to the outbox. Returns the time of the next call.
   Instant feed();
   void apply(const bridge::RunEvent& event);
@@ -80,8 +83,9 @@ class OutboxFeeder final : public DeliveryTarget {
     StreamId id;
     DeliveryQueue* queue;
     const MessageOptions* options;
-    bool usable = false;       // will_use() is durable
-    std::string topic{};       // of a file, or of a parked queue after a denial; a spool has none
+    bool usable = false;  // will_use() is durable
+    std::string topic{};  // of a file, or of a parked queue after a denial; a spool has none
+    bool is_copies = false;
     bool waits_whole = false;  // a spool that could not park a denied message; it has that topic until the hold ends
     std::deque<bridge::Outbox::Restored> restored{};  // runs whose messages are to come, in order
     std::deque<Run> runs{};                           // in the outbox
@@ -122,8 +126,9 @@ class OutboxFeeder final : public DeliveryTarget {
   const DeliveryOptions options_;
   std::map<std::string, MessageOptions> routes_;
   bridge::Outbox& outbox_;
-  port::WriteBatch obsolete_;  // stays empty: no bounds of batches are stored
-  std::deque<DeliveryQueue> queues_;
+  port::WriteBatch obsolete_;         // stays empty: no bounds of batches are stored
+  std::deque<DeliveryQueue> queues_;  // those of the routes, and then those of their RetainedCopies
+  size_t route_queues_ = 0;
   size_t next_queue_ = 0;
   std::map<StreamId, Stream> streams_;
   std::map<uint64_t, Stream*> runs_;

@@ -77,6 +77,7 @@ Broker::Broker(BrokerOptions options, const std::vector<WorkerPlace>& places, po
   for (auto& w : workers_) w->connect(workers_);
   Worker& publisher = *workers_[kEventWorker];
   links_ = std::make_unique<LinkMessages>(publisher.context(), *indexes_, publisher.routes(), publisher.router());
+  indexes_->wills.connect(event_loop, all);
   session_query_.set_workers(all);
   tracer_.set_workers(all);
   messages_.set_workers(all);
@@ -87,7 +88,9 @@ Broker::Broker(BrokerOptions options, const std::vector<WorkerPlace>& places, po
   if (journal) journal->set_members({all.begin(), all.end()});
 }
 
-Broker::~Broker() = default;
+Broker::~Broker() {
+  indexes_->wills.connect(nullptr, {});
+}
 
 void Broker::attach(port::ExclusiveClaims& claims) {
   for (const auto& worker : workers_) worker->routes().exclusive().attach(claims);

@@ -60,6 +60,7 @@ struct ClientWill {
   bool stored = false;                       // the journal has a record of it
   size_t bytes = 0;                          // as counted in Counters::will_bytes
   session::Charge charge;
+  std::shared_ptr<void> routed;  // its entry in RoutedWills; null: no route takes it
 };
 
 /// The first and the last SUBACK for a subscription with QoS 1 or 2; only in a cluster (subscription_gaps.h).

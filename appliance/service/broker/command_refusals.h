@@ -6,6 +6,7 @@
 #include "base/metrics.h"
 #include "core/session/gateway_session.h"
 #include "core/session/message.h"
+#include "port/message_sink.h"
 
 namespace ph::broker {
 
@@ -15,7 +16,7 @@ namespace ph::broker {
 /// counting it would keep the alarm on in each fleet, so it is left out.
 inline void report_refused_command(Counter& denied, const session::Message& message, ByteView client_id) {
   const ByteView gateway = session::gateway_name(client_id);
-  if (gateway == *message.ungranted_sender) return;
+  if (gateway == *message.ungranted_sender || *message.ungranted_sender == port::kNoSender) return;
   denied.add();
   log_warn("command_denied", {{"sender", *message.ungranted_sender}, {"gateway", gateway}, {"topic", message.topic}});
 }

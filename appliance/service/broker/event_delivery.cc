@@ -8,6 +8,7 @@
 #include "base/log.h"
 #include "core/session/gateway_session.h"
 #include "service/broker/client_connection.h"
+#include "service/broker/connections.h"
 
 namespace ph::broker {
 namespace {
@@ -26,11 +27,42 @@ bool EventDelivery::delivered_before(const session::Message& message, uint64_t u
 
 /// An event also waits behind a queue when half of the broker's disk space is in use, because its source keeps it. A
 /// message of another node would stop that node's messages for all other clients.
-bool EventDelivery::must_wait(const Client& client, const PublishCompletionPtr& completion) const {
+bool EventDelivery::must_wait(const Client& client, const PublishCompletionPtr& completion, uint8_t qos) {
   if (!completion->paced() && client.durable) return false;
   const bool event = !context_.hub || completion != context_.hub->paced;
   const session::DiskPool& disk = context_.budgets.disk();
-  return client.session->over_half_full() || (event && client.session->queued() > 0 && disk.used() > disk.free());
+  if (event && client.session->queued() > 0 && disk.used() > disk.free()) return true;
+  return client.session->over_half_full() && !(event && completion->paced() && is_left_behind(client, qos));
+}
+
+/// A host application that reads the backlog of an outage as fast as it can keeps its messages with QoS 0.
+bool EventDelivery::is_left_behind(const Client& client, uint8_t qos) {
+  if (!client.connection) return false;
+  const auto [entry, fresh] = crowded_.try_emplace(client.session->key());
+  Crowded& crowded = entry->second;
+  if (fresh) crowded = {context_.loop.now(), client.connection->bytes_acked()};
+  crowded.calm = false;
+  const session::SessionLimits& limits = context_.options.session;
+  return qos == 0 ? crowded.slow
+                  : crowded.lasting && context_.durable && !limits.mqueue_messages_max && !limits.mqueue_bytes_max;
+}
+
+void EventDelivery::check_crowded(Instant now) {
+  for (auto entry = crowded_.begin(); entry != crowded_.end();) {
+    Crowded& crowded = entry->second;
+    Client* const client = context_.find_client(entry->first);
+    const bool connected = client && client->connection;
+    const bool calm = connected && !client->session->over_half_full();
+    if (!connected || (std::exchange(crowded.calm, calm) && calm)) {
+      entry = crowded_.erase(entry);
+      continue;
+    }
+    ++entry;
+    if (now - crowded.since < kCrowdedMax) continue;
+    const uint64_t acked = client->connection->bytes_acked();
+    crowded = {now, acked, true, acked - crowded.acked < kSlowBytes * (kCrowdedMax / Connections::kTick), calm};
+    unpark(*client);
+  }
 }
 
 void EventDelivery::deliver(Client& client, session::Outgoing& message, const session::Copy& copy,
@@ -47,7 +79,8 @@ void EventDelivery::deliver(Client& client, session::Outgoing& message, const se
   const Instant now = context_.loop.now();
   const bool subscribing = client.parked && client.parked->subscribing > 0;
   if (!completion->paced() && client.durable && !subscribing) return enqueue(client, message, copy, record);
-  const bool crowded = client.session->attached() && must_wait(client, completion);
+  const bool crowded =
+      client.session->attached() && must_wait(client, completion, std::min(copy.qos, message.view().qos));
   if (!crowded) client.stalled = false;
   if (!client.parked && (!crowded || client.stalled)) return enqueue(client, message, copy, record);
   const bool command = !completion->paced() && !client.durable;
@@ -96,7 +129,10 @@ void EventDelivery::unpark(Client& client, bool all) {
     context_.sessions.note_drop(*client.session, outgoing_.command(), why.reason);
     if (record != 0) context_.durable->delivered(record, *outgoing_.share());
   };
-  while (!messages.empty() && (all || !must_wait(client, messages.front().completion))) {
+  const auto waits = [&](const ParkedMessage& m) {
+    return !all && must_wait(client, m.completion, std::min(m.qos, m.message->qos));
+  };
+  while (!messages.empty() && !waits(messages.front())) {
     ParkedMessage m = std::move(messages.front());
     messages.pop_front();
     client.parked->moved = now;
@@ -126,6 +162,7 @@ void EventDelivery::unpark(Client& client, bool all) {
 
 void EventDelivery::check(Instant now) {
   if (!sent_kept_.empty() && now >= sent_kept_until_) sent_kept_.clear();
+  check_crowded(now);
   std::vector<Client*> stalled;
   for (Client* client : clients_) {
     ParkedMessages& parked = *client->parked;
@@ -195,7 +232,26 @@ std::deque<ParkedMessage> EventDelivery::claim_kept(Client& client, const std::v
   }
   std::ranges::sort(sent);
   sent_kept_until_ = now + kSentKeptMemory;
+  append_deletions(out);
   return out;
+}
+
+/// A kept message may have been deleted since. The new subscription brings present values, but no deletions, so the
+/// subscriber would keep showing it.
+void EventDelivery::append_deletions(std::deque<ParkedMessage>& kept) {
+  std::map<ByteView, size_t> last;  // by topic
+  for (size_t i = 0; i < kept.size(); ++i)
+    if (kept[i].message->stamp) last[kept[i].message->topic] = i;
+  for (const auto& [topic, i] : last) {
+    const session::MessagePtr present = indexes_.retained.find_state(topic);
+    if (!present || !present->payload.empty() || kept[i].message->payload.empty()) continue;
+    auto deletion = std::make_shared<session::Message>(*present);
+    deletion->offered = true;
+    deletion->qos = kept[i].message->qos;
+    deletion->number = context_.durable->next();
+    unawaited_->hold();
+    kept.emplace_back(ParkedMessage(kept[i])).message = std::move(deletion);
+  }
 }
 
 void EventDelivery::send_kept(Client& client, const std::vector<std::string>& filters) {

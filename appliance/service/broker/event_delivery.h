@@ -7,6 +7,11 @@
 // it in any case; then the queue's own bounds apply, and drops are counted. For a durable session the completion is
 // released when the entry is on disk.
 //
+// All sites share the spool of a route, so each parked event delays the events for all other subscribers. A client
+// whose queue has been over half full for kCrowdedMax is therefore treated as if its publishers were local: its queue
+// continues on disk, and loses messages with QoS 0 if it reads slowly. Events still wait where a configured limit or a
+// short disk would drop acknowledged messages.
+//
 // Messages of other nodes are parked in the same way, so that a spool does not drain into the drop policy of a queue.
 // If too many are parked, the hub accepts no more; slow clients, and those that are 10 s behind, then count as stalled.
 //
@@ -28,6 +33,7 @@ namespace ph::broker {
 class EventDelivery {
  public:
   static constexpr size_t kCommandBytesMax = size_t{16} << 20;
+  static constexpr Duration kCrowdedMax = 2s;
 
   EventDelivery(WorkerContext& context, NodeIndexes& indexes) : context_(context), indexes_(indexes) {}
 
@@ -46,17 +52,30 @@ class EventDelivery {
   void check(Instant now);
 
  private:
-  bool must_wait(const Client& client, const PublishCompletionPtr& completion) const;
+  /// A client whose queue is over half full, or was so at the last check.
+  struct Crowded {
+    Instant since{};       // of the present period of kCrowdedMax,
+    uint64_t acked = 0;    // and the bytes that its socket had acknowledged then
+    bool lasting = false;  // such a period has ended
+    bool slow = false;     // in the last one
+    bool calm = false;     // at the last check
+  };
+
+  bool must_wait(const Client& client, const PublishCompletionPtr& completion, uint8_t qos);
+  bool is_left_behind(const Client& client, uint8_t qos);
+  void check_crowded(Instant now);
   ParkedMessages& parked_of(Client& client);
   bool was_sent_kept(const Client& client, const session::Message& message) const;
   std::deque<ParkedMessage> claim_kept(Client& client, const std::vector<std::string>& filters);
+  void append_deletions(std::deque<ParkedMessage>& kept);
   void stall(Client& client);
   void enqueue(Client& client, session::Outgoing& message, const session::Copy& copy, uint64_t record);
 
   WorkerContext& context_;
   NodeIndexes& indexes_;
-  std::set<Client*> clients_;  // with parked messages
-  uint64_t last_parked_ = 0;   // number of the message
+  std::set<Client*> clients_;                         // with parked messages
+  std::unordered_map<std::string, Crowded> crowded_;  // by the key of the session
+  uint64_t last_parked_ = 0;                          // number of the message
   session::Outgoing outgoing_;
   // Never completes. It stands in for the completion of a parked message that nothing waits for.
   const PublishCompletionPtr unawaited_ = std::make_shared<PublishCompletion>([] {}, /*paced=*/false);

@@ -6,7 +6,6 @@
 #include "base/log.h"
 #include "codec/mqtt/text.h"
 #include "core/session/gateway_session.h"
-#include "core/settings/settings.h"
 #include "service/broker/command_reporter.h"
 #include "service/broker/worker.h"
 
@@ -270,11 +269,14 @@ void GatewayClient::missed(ByteView topic) {
 
 link::Command GatewayClient::command_of(const session::Message& message, const session::Copy& copy,
                                         Duration life) const {
+  // A message that has lost here has kept only its stamp. The gateway needs that, or its subscribers would end with it.
+  const bool compares = !request_.open.retained.empty();
+  const bool retain = copy.retain || (compares && message.stamp);
   link::Command out{
       {.topic = message.topic,
        .properties = message.properties,
        .qos = copy.qos,
-       .retain = copy.retain,
+       .retain = retain,
        .has_expiry = has_own_expiry(message),
        .life_ms = static_cast<uint64_t>(life / 1ms),
        .waited = message.received < peer_.accepted,
@@ -284,7 +286,7 @@ link::Command GatewayClient::command_of(const session::Message& message, const s
       message.payload};
   if (request_.open.passes_on)
     mqtt::put_user_property(out.properties, kCommandPath, worker_.context().options.node_name);
-  if (copy.retain && !request_.open.retained.empty())
+  if (retain && compares)
     out.retained.push_back({message.stamp.version, message.stamp.origin, link::retained_bucket(message.topic),
                             message.offered, message.second_hand});
   return out;
@@ -332,9 +334,8 @@ Duration GatewayClient::life_of(Worker& worker, const session::Message& message,
   return message.age_exact ? expiry - waited : Duration();
 }
 
-session::SessionDrop GatewayClient::cause_of_expiry(const session::Message& message, Duration expiry) {
+session::SessionDrop GatewayClient::cause_of_expiry(const session::Message& message) {
   if (has_own_expiry(message)) return DropReason::command_expired;
-  if (expiry == settings::Peer().command_expiry) return DropReason::command_expired_by_default;
   return DropReason::command_expired_by_setting;
 }
 
@@ -366,7 +367,7 @@ bool GatewayClient::admit(const session::Message& message, const session::Copy& 
   if (!has_filter(open, message.topic)) {
     why = session::SessionDrop(DropReason::command_not_granted);
   } else if (life < 1ms) {
-    why = cause_of_expiry(message, request_.expiry);
+    why = cause_of_expiry(message);
   } else if (message.bytes() > link::kCommandBytesMax) {
     why = session::SessionDrop(DropReason::command_too_large);
   } else if (!why || returns) {

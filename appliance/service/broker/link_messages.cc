@@ -33,7 +33,7 @@ std::string encode_kept(const StartBacklog::Record& record, const session::Clock
 
 /// Of the messages from links, only events have an identity. A retained value from a comparison is no new message.
 EventKind event_kind(const port::Message& message) {
-  if (!message.from_link || message.offered) return EventKind::local;
+  if (!message.from_link || message.offer != port::Message::Offer::none) return EventKind::local;
   if (message.identity != 0) return EventKind::from_link;
   return message.awaits_subscriber ? EventKind::waiting_command : EventKind::command;
 }
@@ -168,7 +168,7 @@ void LinkMessages::write_backlog() {
     std::string key = session::keys::of(kBacklogKeys, number);
     if (!record)
       durable.erase(std::move(key));
-    else if (may_store())
+    else if (may_store() && (record->message->qos > 0 || record->message->retain))  // QoS 0 must not come twice
       durable.put(std::move(key), encode_kept(*record, durable.clock()));
   }
   for (const session::MessagePtr& message : changes.unreceived) {

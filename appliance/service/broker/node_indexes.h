@@ -7,6 +7,7 @@
 #include "base/ids.h"
 #include "base/release_features.h"
 #include "service/broker/retained.h"
+#include "service/broker/routed_wills.h"
 #include "service/broker/start_backlog.h"
 #include "service/broker/subscription_history.h"
 #include "service/broker/worker_filters.h"
@@ -33,7 +34,7 @@ struct NodeIndexes {
     retained.history().begin_run(origin);
   }
 
-  std::atomic<bool> has_any_link{false};             // the node sends to or receives from other posthouse nodes
+  std::atomic<bool> has_any_link{false};             // the node has a link or a bridge
   uint64_t origin = 0;                               // of the stamps of this run
   std::atomic<DataLevel> data_level{kCurrentLevel};  // of the node
 
@@ -45,6 +46,8 @@ struct NodeIndexes {
   SubscriptionHistory history;
   StartBacklog backlog;
   std::function<void()> wake_writer;  // call after a change of these two; is set before the loops run
+
+  RoutedWills wills{*this};
 
   session::Counters retained_counters, sys_counters;
   RetainedStore retained{0, 0, retained_counters};  // RetainedMessages sets the limits

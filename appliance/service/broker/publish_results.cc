@@ -57,8 +57,9 @@ std::shared_ptr<session::Message> message_of(port::Message from) {
   out->stamp = from.stamp;
   out->path = from.path;
   out->provenance = std::move(from.provenance);
-  out->offered = from.offered;
-  out->second_hand = from.second_hand;
+  out->offered = from.offer != port::Message::Offer::none;
+  out->second_hand = from.offer == port::Message::Offer::second_hand;
+  out->keeps_command = from.keeps_command;
   out->qos = from.qos;
   out->retain = from.retain;
   if (from.expiry_seconds_plus_one)

@@ -62,6 +62,10 @@ RetainedAccess::~RetainedAccess() {
   indexes_.retained.conflicts.on_news(nullptr);
 }
 
+port::ClientWills& RetainedAccess::wills() {
+  return indexes_.wills;
+}
+
 bool RetainedAccess::compares() const {
   return indexes_.stamps();
 }

@@ -20,6 +20,7 @@ class RetainedAccess final : public port::RetainedState {
   RetainedAccess(NodeIndexes& indexes, port::Loop& loop);
   ~RetainedAccess() override;
 
+  port::ClientWills& wills() override;
   bool compares() const override;
   std::unique_ptr<Search> search(std::vector<std::string> filters) override;
   std::unique_ptr<Search> search_commands(std::vector<std::string> filters, link::RetainedPath path,

@@ -1,5 +1,6 @@
 #include "service/broker/retained_messages.h"
 
+#include "base/log.h"
 #include "service/broker/topic_names.h"
 
 namespace ph::broker {
@@ -54,8 +55,23 @@ session::MessagePtr RetainedMessages::stamped(const session::MessagePtr& message
   return copy;
 }
 
+/// A topic has one retained message. If that of a shop replaced a command for another gateway, this gateway would get
+/// neither when it subscribes.
+bool RetainedMessages::spares_command(const session::Message& message) {
+  const session::MessagePtr present = clients_.find(message.topic);
+  if (!present || present->ungranted_sender || !message.ungranted_sender) return false;
+  if (message.offered) return true;
+  context_.counters.commands_denied.add();
+  log_warn("command_denied", {{"sender", *message.ungranted_sender}, {"topic", message.topic}, {"kept", "retained"}});
+  return true;
+}
+
 RetainedStore::Arrival RetainedMessages::admit(const std::shared_ptr<session::Message>& message) {
   using Arrival = RetainedStore::Arrival;
+  if (message->retain && message->keeps_command && spares_command(*message)) {
+    message->retain = false;
+    return message->offered ? Arrival::known : Arrival::older;
+  }
   if (!message->retain || !message->stamp) return message->offered ? Arrival::known : Arrival::newer;
   const Arrival arrival = of_topic(message->topic).examine(message);
   if (arrival == Arrival::older) message->retain = false;  // or a subscriber that is a bridge would retain it
@@ -69,6 +85,38 @@ uint64_t RetainedMessages::keep(session::Outgoing& message) {
   });
   store(message.view().topic);
   return version;
+}
+
+bool RetainedMessages::has_newer(const session::Message& message) {
+  const session::MessagePtr present = message.stamp ? of_topic(message.topic).find_state(message.topic) : nullptr;
+  return present && present->stamp > message.stamp;
+}
+
+/// A device on another worker has published a reading, and then the present value. Both may still be on their way to a
+/// subscriber, and the copy would overtake the reading. So it waits for two rounds: in the first one, that worker sends
+/// them, and in the second one, the subscriber's worker takes them.
+void RetainedMessages::repeat(const std::string& topic, std::function<void(const session::MessagePtr&)> then,
+                              port::Task done, bool first) {
+  const session::MessagePtr before = of_topic(topic).find_state(topic);
+  if (!before) return done();
+  auto copy_it = [this, before, first, then = std::move(then), done = std::move(done)]() mutable {
+    const session::MessagePtr present = of_topic(before->topic).find_state(before->topic);
+    const bool replaced = present && present->stamp != before->stamp;
+    // A successor from a link follows the older message, but one from another worker may have overtaken it. The one
+    // after that cannot, so a topic that changes all the time delays nothing further.
+    if (replaced && session::is_own(*present) && first)
+      return repeat(before->topic, std::move(then), std::move(done), false);
+    if (present && !replaced && !session::expired(present->view(), context_.loop.now())) {
+      auto copy = std::make_shared<session::Message>(*present);
+      copy->offered = true;
+      copy->from_link = false;
+      if (context_.durable) copy->number = context_.durable->next();
+      then(copy);
+    }
+    done();
+  };
+  context_.mail.when_handled(
+      [this, last = std::move(copy_it)]() mutable { context_.mail.when_handled(std::move(last)); });
 }
 
 void RetainedMessages::store(ByteView topic) {

@@ -41,6 +41,13 @@ class RetainedMessages {
   RetainedStore::Arrival admit(const std::shared_ptr<session::Message>& message);
   /// Sets the retained message of the topic, and returns its version; 0: it has no room, or a newer value.
   uint64_t keep(session::Outgoing& message);
+  /// Returns true if keep() has refused the message because its topic has a newer value.
+  bool has_newer(const session::Message& message);
+  /// Runs `then` with a copy of the value or deletion of a topic, for subscribers who have got an older message since.
+  /// Gateways take it as an offer, which they ignore if they have the value. It does not run if there is none, or if
+  /// its successor follows in any case.
+  void repeat(const std::string& topic, std::function<void(const session::MessagePtr&)> then, port::Task done,
+              bool first = true);
   /// Returns whether kRetainedWriter has to call store() after keep().
   bool is_stored(ByteView topic) const { return context_.durable && !node_local(topic); }
   /// Writes the present value of the topic to the journal, if this worker is kRetainedWriter.
@@ -56,6 +63,7 @@ class RetainedMessages {
 
  private:
   bool needs_stamp(const session::Message& message) const;
+  bool spares_command(const session::Message& message);
 
   WorkerContext& context_;
   NodeIndexes& indexes_;

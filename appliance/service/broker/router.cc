@@ -35,6 +35,11 @@ Fanout Router::route(session::Outgoing& message, const Client* publisher, const 
   const uint64_t added = durable ? durable->added() : 0;
   // Before the search: a new subscription that the search misses then finds the retained message.
   const uint64_t version = view.retain ? retained_.keep(message) : 0;
+  // A newer value of another site has arrived while this message waited for the disk. Subscribers end with that one.
+  if (view.retain && version == 0 && retained_.has_newer(*message.share()))
+    context_.loop.post([this, topic = std::string(view.topic)] {
+      retained_.repeat(topic, [this](const session::MessagePtr& present) { route(present, nullptr); }, [] {});
+    });
   // Other nodes may publish the same event, so only the hub delivers it.
   const bool event = completion && context_.hub_routes(view.topic);
   if (event) groups_.clear();

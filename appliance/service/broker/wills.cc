@@ -26,8 +26,16 @@ void Wills::count(Client& client) {
   client.will.charge.set(client.will.bytes);
 }
 
+void Wills::note_routes(Client& client) {
+  const auto& will = client.session->will();
+  if (!will || client.will.routed || !context_.tap || !context_.tap->matches(will->message->topic)) return;
+  client.will.routed = retained_.indexes().wills.add(will->message, will->delay, client.session->key());
+}
+
 void Wills::changed(Client& client) {
   count(client);
+  client.will.routed.reset();
+  note_routes(client);
   const session::Session& session = *client.session;
   if (!deferred_.empty()) deferred_.erase(session.key());
   if (!context_.durable || (!session.will() && !client.will.stored)) return;

@@ -22,6 +22,8 @@ class Wills {
   bool full(const session::Message& will, const std::string& user) const;
   /// Call when the will of a session has changed: counts it and updates its record.
   void changed(Client& client);
+  /// Enters the will in RoutedWills if a route takes it, and it is not there yet.
+  void note_routes(Client& client);
   /// Counts the will of a session that came from another worker.
   void count(Client& client);
   void restore(Client& client, session::SessionWill will, bool was_attached);

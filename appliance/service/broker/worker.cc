@@ -7,30 +7,6 @@
 #include "service/broker/subscription_gaps.h"
 
 namespace ph::broker {
-namespace {
-
-/// Returns a copy of the value or deletion of a topic for its subscribers; null if there is none. Gateways get it as an
-/// offer, which they ignore if they have the value.
-session::MessagePtr present_again(ByteView topic, const WorkerContext& context, RetainedMessages& retained) {
-  const session::MessagePtr present = retained.of_topic(topic).find_state(topic);
-  if (!present || session::expired(present->view(), context.loop.now())) return nullptr;
-  auto copy = std::make_shared<session::Message>(*present);
-  copy->offered = true;
-  copy->from_link = false;
-  if (context.durable) copy->number = context.durable->next();
-  return copy;
-}
-
-/// A subscriber that returns after a start gets the late message from the kept ones. Its new subscription would bring
-/// the present value, but no deletion. So that is kept, too, although it is no event.
-session::MessagePtr as_kept_copy(const session::Message& present) {
-  auto copy = std::make_shared<session::Message>(present);
-  copy->origin = {};
-  copy->from_link = true;
-  return copy;
-}
-
-}  // namespace
 
 Worker::Worker(uint32_t index, const BrokerParts& broker, port::Loop& loop, port::Network& network)
     : context_(index, broker.options, loop, broker.tap, broker.journal, broker.budgets, *this),
@@ -149,7 +125,7 @@ void Worker::publish_event(const session::MessagePtr& message, Duration age, Eve
   auto completion = std::make_shared<PublishCompletion>(std::move(done), paced);
   // A comparison finds an offered command again after a crash, so the next one need not wait for its sync.
   const bool waits_for_disk = !stamped->offered || stamped->origin.stream != 0;
-  const auto route = [&](const session::MessagePtr& one) {
+  const auto route = [this, completion, waits_for_disk](const session::MessagePtr& one) {
     const Fanout fanout = router_.route(one, nullptr, completion);
     if (waits_for_disk) completion->hold();
     context_.mail.when_handled([this, quorum = fanout.quorum, held = waits_for_disk ? completion : nullptr] {
@@ -159,18 +135,14 @@ void Worker::publish_event(const session::MessagePtr& message, Duration age, Eve
     });
     return fanout.any_receiver;
   };
-  bool kept = false;
   if (arrival != Arrival::overruled) {
-    kept = links.keep(stamped, kind, completion);
+    const bool kept = links.keep(stamped, kind, completion);
     if (!route(stamped) && kind != EventKind::local && !kept) links.end_without_subscriber(*stamped);
   }
+  if (arrival == Arrival::newer) return completion->release();
   // The message has lost against the present value of its topic. A subscriber that shows the last message would keep
   // showing the old state, so it gets that value again.
-  if (const auto present = arrival == Arrival::newer ? nullptr : present_again(message->topic, context_, retained_)) {
-    if (kept) links.keep(as_kept_copy(*present), kind, completion);
-    route(present);
-  }
-  completion->release();
+  retained_.repeat(message->topic, route, [completion] { completion->release(); });
 }
 
 // --- time

@@ -88,6 +88,11 @@ void MqttTarget::start() {
 void MqttTarget::stop() {
   phase_ = Phase::stopped;
   retry_->cancel();
+  if (published && drained()) published->remove();
+}
+
+uint64_t MqttTarget::id() const {
+  return fnv1a(template_, fnv1a(source_.route()));
 }
 
 void MqttTarget::pump() {
@@ -101,7 +106,16 @@ void MqttTarget::pump() {
 
 void MqttTarget::publish_batch() {
   unpack();
-  next_slice();
+  if (std::ranges::none_of(pieces_, [this](const Piece& piece) { return needs_mark(piece); })) return next_slice();
+  published->move(batch_->stream, batch_->last, guarded(alive_, [this] {
+                    if (phase_ != Phase::stopped) next_slice();
+                  }));
+}
+
+bool MqttTarget::needs_mark(const Piece& piece) const {
+  const event::Block& block = piece.block;
+  return published && block.kind == event::BlockKind::message && block.qos == 0 && !block.hops.empty() && !block.gap &&
+         !piece.offered;
 }
 
 /// Commits the cursor at `upto`, which is answered.
@@ -153,7 +167,7 @@ void MqttTarget::unpack() {
 /// An offered value that cannot be published is no dead letter, because it is no event.
 void MqttTarget::unpack_state(uint64_t first, uint64_t last, event::Block block) {
   auto value = event::unwrap_value(block);
-  if (!value) return pieces_.push_back({first, last, std::move(block)});
+  if (!value || value->will != 0) return pieces_.push_back({first, last, std::move(block)});
   event::Block& message = value->message;
   std::string topic = topic_of(message);
   const bool may_be_forgotten = link::has_first_topic(message.stamp, topic);  // the broker checks whether it is
@@ -165,34 +179,57 @@ void MqttTarget::unpack_state(uint64_t first, uint64_t last, event::Block block)
                      value->returned});
 }
 
+/// A route of this node that also has a local target brings this node's own wills, which have no hops.
+void MqttTarget::take_wills(const event::Block& block) {
+  if (!retained.wills || block.hops.empty() || returns_to(cluster_, block)) return;
+  if (const auto list = event::unwrap_will_list(block))
+    if (const auto request = retained.wills->take(id(), block, *list)) retained.ask_for_wills(*request);
+  const auto will = event::unwrap_value(block);
+  if (!will) return;
+  const event::Block& message = will->message;
+  const std::string topic = topic_of(message);
+  if (!publish_fault(message, topic).empty()) return;
+  retained.wills->add(id(), *will,
+                      {.topic = topic,
+                       .payload = envelope_ ? envelope::mqtt_payload(message, 0, *envelope_) : message.payload,
+                       .qos = message.qos,
+                       .retain = message.retain,
+                       .expiry_seconds_plus_one = message.expiry_seconds_plus_one,
+                       .properties = message.properties,
+                       .keeps_command = sender_of(message, topic).keeps_command});
+}
+
 void MqttTarget::describe_retained(const Piece& piece, port::Message& message) const {
   const event::Block& block = piece.block;
   message.stamp = block.stamp;
-  message.offered = piece.offered;
-  message.second_hand = piece.second_hand;
-  if (block.hops.empty()) return;
+  message.offer = port::offer_of(piece.offered, piece.second_hand);
+  message.keeps_command = piece.sender.keeps_command;
+  if (block.hops.empty() && !retained.of_bridge) return;
   // No summary covers a returned command, so it belongs in no digest.
-  if (!piece.returned)
+  if (!piece.returned && !block.hops.empty())
     message.path =
         link::RetainedPath::of_route(block.category, template_).with_bucket(link::retained_bucket(block.topic));
   message.provenance = std::make_shared<const std::string>(event::encode_provenance(block));
 }
 
 void MqttTarget::next_slice() {
-  slice_.clear();
-  aged_at_ = loop_.now();
-  while (slice_.size() < kSliceMessages && !pieces_.empty()) {
+  slice_.messages.clear();
+  slice_.aged_at = loop_.now();
+  while (slice_.messages.size() < kSliceMessages && !pieces_.empty()) {
     const event::Block& block = pieces_.front().block;
     if (!block.gap) {
       take_from(pieces_.front());
-    } else if (slice_.empty()) {
+    } else if (!event::unwrap_summary(block)) {
+      take_wills(block);
+      pieces_.pop_front();
+    } else if (slice_.messages.empty()) {
       retained.answer(block, link::RetainedPath::of_route(block.category, template_));
       pieces_.pop_front();
     } else {
       break;  // a summary describes the state after the messages before it
     }
   }
-  if (slice_.empty()) return batch_published();
+  if (slice_.messages.empty() && passing_.empty()) return batch_published();
   pass_on_slice();
 }
 
@@ -208,22 +245,26 @@ void MqttTarget::take_from(Piece& piece) {
       if (block.retain && !block.stamp && block.hops.empty() && retained.state)
         block.stamp = retained.state->next_stamp(piece.topic);
       if (!piece.offered) pass_on(piece, block.id, block.payload);
-      slice_.push_back({.topic = std::move(piece.topic),
-                        .payload = block.payload,
-                        .qos = block.qos,
-                        .retain = block.retain,
-                        .expiry_seconds_plus_one = block.expiry_seconds_plus_one,
-                        .properties = block.properties,
-                        .stream = batch_->stream,
-                        .position = piece.first,
-                        .identity = identity_hash(block.id),
-                        .gateway = piece.sender.gateway,
-                        .ungranted_sender = std::move(piece.sender.ungranted_sender)});
-      slice_.back().from_link = !block.hops.empty() && !piece.offered;
-      slice_.back().age = age.time;
-      slice_.back().age_exact = age.exact;
-      if (block.retain) describe_retained(piece, slice_.back());
-      if (block.stamp && slice_.back().from_link) retained.published_value(age);
+      if (needs_mark(piece) && published->covers(batch_->stream, piece.first)) {
+        if (!block.retain) return pieces_.pop_front();
+        piece.offered = static_cast<bool>(block.stamp);  // a value must arrive, unless the broker has it
+      }
+      slice_.messages.push_back({.topic = std::move(piece.topic),
+                                 .payload = block.payload,
+                                 .qos = block.qos,
+                                 .retain = block.retain,
+                                 .expiry_seconds_plus_one = block.expiry_seconds_plus_one,
+                                 .properties = block.properties,
+                                 .stream = batch_->stream,
+                                 .position = piece.first,
+                                 .identity = identity_hash(block.id),
+                                 .gateway = piece.sender.gateway,
+                                 .ungranted_sender = std::move(piece.sender.ungranted_sender)});
+      slice_.messages.back().from_link = !block.hops.empty() && !piece.offered;
+      slice_.messages.back().age = age.time;
+      slice_.messages.back().age_exact = age.exact;
+      if (block.retain) describe_retained(piece, slice_.messages.back());
+      if (block.stamp && slice_.messages.back().from_link) retained.published_value(age);
     } else if (!piece.offered) {
       batch_->events -= block.events;
       source_.expired(batch_->stream, piece.first, piece.last);
@@ -232,7 +273,7 @@ void MqttTarget::take_from(Piece& piece) {
   }
   const ByteView lines = block.payload.view();
   while (piece.offset < lines.size()) {
-    if (slice_.size() == kSliceMessages) return;
+    if (slice_.messages.size() == kSliceMessages) return;
     const size_t end = std::min(lines.find('\n', piece.offset), lines.size());
     event::EventId id = block.id;
     if (!block.atomic()) {
@@ -243,16 +284,17 @@ void MqttTarget::take_from(Piece& piece) {
                                  : event::original_slice(block, piece.offset);
     pass_on(piece, id, line);
     const auto [position, part] = piece.place();
-    slice_.push_back({.topic = piece.topic,
-                      .payload = line,
-                      .qos = 1,
-                      .properties = envelope_ ? std::string() : envelope::mqtt_properties(block, piece.offset, here_),
-                      .stream = batch_->stream,
-                      .position = position,
-                      .part = part,
-                      .identity = identity_hash(id)});
-    slice_.back().ungranted_sender = piece.sender.ungranted_sender;
-    slice_.back().from_link = !block.hops.empty();
+    slice_.messages.push_back(
+        {.topic = piece.topic,
+         .payload = line,
+         .qos = 1,
+         .properties = envelope_ ? std::string() : envelope::mqtt_properties(block, piece.offset, here_),
+         .stream = batch_->stream,
+         .position = position,
+         .part = part,
+         .identity = identity_hash(id)});
+    slice_.messages.back().ungranted_sender = piece.sender.ungranted_sender;
+    slice_.messages.back().from_link = !block.hops.empty();
     piece.offset = end + 1;
   }
   pieces_.pop_front();
@@ -306,23 +348,24 @@ void MqttTarget::wait_and(port::Task then) {
 /// Publishes the whole slice at once, so that the broker distributes it in one iteration. If the broker refuses a
 /// message, it also refuses the rest of the slice. So the messages keep their order when they are tried again.
 void MqttTarget::publish_slice() {
+  if (slice_.messages.empty()) return batch_published();
   const Instant now = loop_.now();
-  const Duration waited = now - std::exchange(aged_at_, now);
-  for (port::Message& message : slice_)
+  const Duration waited = now - std::exchange(slice_.aged_at, now);
+  for (port::Message& message : slice_.messages)
     if (message.retain || message.expiry_seconds_plus_one != 0) message.age += waited;
-  outstanding_ = slice_.size();
-  for (size_t i = 0; i < slice_.size(); ++i)
-    sink_.publish(slice_[i], guarded(alive_, [this, i](const Result<>& outcome) { answered(i, outcome); }));
+  outstanding_ = slice_.messages.size();
+  for (size_t i = 0; i < slice_.messages.size(); ++i)
+    sink_.publish(slice_.messages[i], guarded(alive_, [this, i](const Result<>& outcome) { answered(i, outcome); }));
 }
 
 void MqttTarget::answered(size_t index, const Result<>& outcome) {
-  if (!outcome) refused_.push_back(index);
+  if (!outcome) slice_.refused.push_back(index);
   if (--outstanding_ > 0 || phase_ == Phase::stopped) return;
-  if (refused_.empty()) return next_slice();
-  std::ranges::sort(refused_);
+  if (slice_.refused.empty()) return next_slice();
+  std::ranges::sort(slice_.refused);
   std::vector<port::Message> again;
-  for (size_t i : std::exchange(refused_, {})) again.push_back(std::move(slice_[i]));
-  slice_ = std::move(again);
+  for (size_t i : std::exchange(slice_.refused, {})) again.push_back(std::move(slice_.messages[i]));
+  slice_.messages = std::move(again);
   wait_and([this] { publish_slice(); });
 }
 

@@ -2,7 +2,7 @@
 // keeps its payload, QoS, retain flag, properties and remaining expiry; a line becomes a QoS 1 message. The cursor
 // moves when the messages are in the queues of the sessions. Each message has its position in the source's stream.
 // Durable sessions store it until the commit that moves the cursor, so that no message is delivered twice after a
-// crash. Other sessions get messages at least once.
+// crash. Other sessions get messages at least once, and those of links with QoS 0 at most once (published_mark.h).
 //
 // Back-pressure: at most kSliceMessages are in flight to the broker, and the next ones follow when all of them are
 // confirmed. The broker confirms later while the queue of a subscriber that keeps reading is over half full
@@ -30,7 +30,9 @@
 #include "port/retained_state.h"
 #include "service/events/message_age.h"
 #include "service/events/output.h"
+#include "service/events/published_mark.h"
 #include "service/events/pump.h"
+#include "service/events/remote_wills.h"
 #include "service/events/tap.h"
 
 namespace ph::relay {
@@ -71,6 +73,7 @@ class MqttTarget final : public Output {
   struct Sender {
     uint64_t gateway = 0;
     std::string ungranted_sender{};
+    bool keeps_command = false;
   };
   /// Is asked once for each block, with the topic that it gets. The default suits a source that has no events of links.
   std::function<Sender(const event::Block&, std::string_view topic)> sender_of = [](const auto&, auto) {
@@ -83,8 +86,14 @@ class MqttTarget final : public Output {
     port::RetainedState* state = nullptr;  // null: values that enter here get no stamp
     std::function<void(const event::Block& summary, link::RetainedPath path)> answer = [](const auto&, auto) {};
     std::function<void(Age)> published_value = [](Age) {};
+    bool of_bridge = false;  // the values remember their origin, although they have crossed no link
+    RemoteWills* wills = nullptr;
+    std::function<void(const link::RetainedRequest&)> ask_for_wills = [](const auto&) {};
   };
   Retained retained;
+  std::unique_ptr<PublishedMark> published;  // null: the source has no events of links
+  /// Returns the name of this target in RemoteWills.
+  uint64_t id() const;
   /// Sets the {sender} of the events that have entered at this node.
   void set_node_name(std::string name) { here_.node = std::move(name); }
   /// Returns the topic under which the block is published.
@@ -99,7 +108,7 @@ class MqttTarget final : public Output {
     std::string topic;
     Sender sender;
     size_t offset = 0;     // lines: offset of the next one
-    bool offered = false;  // this and the next as in port::Message
+    bool offered = false;  // this and the next as in port::Message::Offer
     bool second_hand = false;
     bool returned = false;  // as in event::OfferedValue
     /// Returns the position of the next line. Lines of a file have separate positions; others share the position of
@@ -115,6 +124,8 @@ class MqttTarget final : public Output {
   void unpack();
   void next_slice();
   void unpack_state(uint64_t first, uint64_t last, event::Block block);
+  void take_wills(const event::Block& block);
+  bool needs_mark(const Piece& piece) const;
   void take_from(Piece& piece);
   void describe_retained(const Piece& piece, port::Message& message) const;
   void pass_on(const Piece& piece, event::EventId id, Slice payload);
@@ -136,15 +147,19 @@ class MqttTarget final : public Output {
   std::optional<envelope::Here> envelope_;
   const port::Peers* cluster_;  // null: the node is in none
   std::optional<port::Batch> batch_;
-  std::deque<Piece> pieces_;          // of batch_, in order, without those in slice_
-  std::vector<port::Message> slice_;  // messages that the broker is accepting
-  std::vector<size_t> refused_;       // refused ones of the slice, to be offered again
+  std::deque<Piece> pieces_;  // of batch_, in order, without those in slice_
+  /// The messages that the broker is accepting.
+  struct Sending {
+    std::vector<port::Message> messages;
+    std::vector<size_t> refused;  // to be offered again
+    Instant aged_at{};            // the time at which the messages had their `age`
+  };
+  Sending slice_;
   struct PassedOn {
     event::Block block;
     std::string topic;
   };
   std::vector<PassedOn> passing_;  // for the node's routes, before the slice is published
-  Instant aged_at_{};              // the time at which the messages of slice_ had their `age`
   size_t outstanding_ = 0;
   StreamId begun_;       // the stream whose first position here is on disk, so that it has the same name after a crash
   size_t settling_ = 0;  // commits of the cursor in progress

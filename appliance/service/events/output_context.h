@@ -22,9 +22,14 @@
 #include "store/commit/committer.h"
 #include "store/spool/segment_log.h"
 
+namespace ph::port {
+class RetainedState;
+}
+
 namespace ph::relay {
 
 class RenewedIds;
+class Tap;
 
 /// The referenced objects outlive the output, but the context does not.
 struct OutputContext {
@@ -50,6 +55,8 @@ struct OutputContext {
   const ElapsedClock* clock = nullptr;
   RenewedIds* renewed_ids = nullptr;
   const DataLevel* level = &kCurrentLevel;  // see envelope::Here
+  port::RetainedState* retained = nullptr;  // null: the node has no broker
+  const Tap* tap = nullptr;
 
   envelope::Here here() const { return {self, settings.node.name, settings.node.site, level}; }
   /// Returns nullopt if the upstream sends no envelopes.

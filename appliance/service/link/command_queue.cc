@@ -211,7 +211,6 @@ void CommandQueue::pump() {
   book_.close(entries_.size());
 }
 
-/// The link does not tell whether the datacenter's operator has set `command_expiry`, so it counts as a default.
 void CommandQueue::drop(const Entry& entry) {
   const link::Command& command = entry.command;
   const DroppedMessages expired{upstream_, 1, command.qos > 0};
@@ -260,11 +259,10 @@ void CommandQueue::publish(const Entry& entry) {
             : command.retained.front();
     message.stamp = {std::min(retained.version, uint64_t{1} << 62), retained.origin};
     message.path = retained.bucket;  // CommandInbox has added the path
-    message.offered = retained.offered;
-    message.second_hand = retained.second_hand;
+    message.offer = port::offer_of(retained.offered, retained.second_hand);
   }
   // The broker ignores an offered value that it has.
-  const bool offered = message.offered && parts_.retained;
+  const bool offered = message.offer != port::Message::Offer::none && parts_.retained;
   const uint64_t repairs = offered ? parts_.retained->repairs() : 0;
   parts_.broker.publish(
       std::move(message), guarded(alive_, [this, offered, repairs](const Result<>& outcome) {

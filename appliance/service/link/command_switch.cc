@@ -173,6 +173,7 @@ MqttTarget::Sender CommandSwitch::sender_of(const event::Block& block, std::stri
   const bool granted = !certified.empty() && event::entered_at_origin(block) &&
                        event::fits_origin_mark(block, certified) && peers->may_command(certified, topic);
   if (!granted) out.ungranted_sender = name.empty() ? block.id.origin.hex() : name.substr(0, link::Ask::kOriginMax);
+  out.keeps_command = !granted && block.retain && peers && peers->commands_others(block.node_name, topic);
   return out;
 }
 

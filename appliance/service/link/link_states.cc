@@ -1,6 +1,7 @@
 #include "service/link/link_states.h"
 
 #include <algorithm>
+#include <unordered_map>
 #include <utility>
 
 #include "base/log.h"
@@ -27,6 +28,10 @@ const settings::MqttUpstream& state_keys_of(const settings::Settings& settings, 
   const auto found = std::ranges::find(settings.upstreams, link.name(), &settings::Upstream::name);
   PH_ASSERT(found != settings.upstreams.end(), "the links are those of the settings in use");
   return found->mqtt;
+}
+
+bool grants(const Peers* peers, const fleet::Row& row, std::string_view topic) {
+  return !peers || peers->grants_topic(row.via.empty() ? row.name() : row.via, row.name(), topic);
 }
 
 }  // namespace
@@ -63,6 +68,27 @@ void LinkStates::tick(const Node& node) {
     std::erase_if(published_, shared);
   }
   publish_changes(wanted, *node.broker);
+  if (loop_.now() >= complete_at_) tick_wills(node);
+}
+
+bool LinkStates::is_up(const fleet::Row& row) const {
+  return std::ranges::binary_search(senders_, row.name()) || (members_ && members_->contains(row.name())) ||
+         (!row.via.empty() && row.state(loop_.now()) == fleet::State::online);
+}
+
+void LinkStates::tick_wills(const Node& node) const {
+  std::unordered_map<NodeId, const fleet::Row*> rows;
+  if (node.wills.counters().remote_wills > 0)
+    for (const auto& [name, row] : gateways_.rows())
+      if (!row.forgotten) rows.emplace(row.report.origin, &row);
+  const Peers* const peers = node.server ? node.server->peers() : nullptr;
+  const auto site_of = [&](const NodeId& origin) -> std::optional<RemoteWills::Site> {
+    const auto found = rows.find(origin);
+    if (found == rows.end()) return std::nullopt;
+    const fleet::Row& row = *found->second;
+    return RemoteWills::Site{is_up(row), [&row, peers](std::string_view topic) { return grants(peers, row, topic); }};
+  };
+  node.wills.tick({site_of, *node.broker, node.answer});
 }
 
 /// A relay passes on the topics of its own senders only, so that no announcement can go round a circle of nodes.
@@ -89,13 +115,11 @@ void LinkStates::announce(const Node& node) {
 }
 
 void LinkStates::add_gateways(const Peers* peers, States& to) {
-  const Instant now = loop_.now();
   std::set<std::string> refused;
   for (const auto& [name, row] : gateways_.rows()) {
     // A name with a slash or a wildcard is no level of a topic.
     if (row.forgotten || !is_name(name)) continue;
-    const bool connected = std::ranges::binary_search(senders_, name) || (members_ && members_->contains(name));
-    const State state{.up = connected || (!row.via.empty() && row.state(now) == fleet::State::online), .gateway = name};
+    const State state{.up = is_up(row), .gateway = name};
     to.emplace(default_state_topic(name), state);
     if (row.state_topic.topic.empty()) continue;
     if (may_use_topic(row, peers)) {
@@ -113,8 +137,7 @@ void LinkStates::add_gateways(const Peers* peers, States& to) {
 bool LinkStates::may_use_topic(const fleet::Row& row, const Peers* peers) const {
   const std::string& topic = row.state_topic.topic;
   if (topic.empty() || !mqtt::utf8_valid(topic) || !mqtt::topic_valid(topic)) return false;
-  if (!topic.starts_with('$'))
-    return !peers || peers->grants_topic(row.via.empty() ? row.name() : row.via, row.name(), topic);
+  if (!topic.starts_with('$')) return grants(peers, row, topic);
   const std::string link = row.name() + "-" + row.state_topic.upstream;
   return topic == default_state_topic(row.name()) || (topic == default_state_topic(link) && !gateways_.find(link));
 }

@@ -1,6 +1,6 @@
 // LinkStates: publishes a retained "1" or "0" for each link of this node, and for each gateway whose events reach it
-// (docs/link_states.md). It outlives the links, which a reload replaces. Event plane's loop; destroy it after the loop
-// has stopped.
+// (docs/link_states.md), and tells RemoteWills these states. It outlives the links, which a reload replaces. Event
+// plane's loop; destroy it after the loop has stopped.
 //
 // Bound: two topics for each link and each row of the registry, and kPublishedAtOnce messages in a tick.
 #pragma once
@@ -16,6 +16,7 @@
 #include "port/loop.h"
 #include "port/message_sink.h"
 #include "port/peers.h"
+#include "service/events/remote_wills.h"
 #include "service/link/member_senders.h"
 #include "service/link/state_announcements.h"
 
@@ -38,6 +39,8 @@ class LinkStates {
     const std::vector<Upstream*>& links;
     const LinkServer* server = nullptr;   // null: the node receives no links
     port::MessageSink* broker = nullptr;  // null: it has none
+    RemoteWills& wills;
+    std::function<void(const link::RetainedRequest&)> answer;  // see RetainedExchange::pass_back()
   };
 
   /// `cluster` is null if the node is in none.
@@ -58,6 +61,8 @@ class LinkStates {
   using States = std::map<std::string, State>;  // by topic
 
   void announce(const Node& node);
+  bool is_up(const fleet::Row& row) const;
+  void tick_wills(const Node& node) const;
   void add_gateways(const Peers* peers, States& to);
   bool may_use_topic(const fleet::Row& row, const Peers* peers) const;
   void publish_changes(const States& wanted, port::MessageSink& broker);

@@ -1,6 +1,7 @@
 #include "service/link/peers.h"
 
 #include <algorithm>
+#include <ranges>
 #include <utility>
 
 #include "base/coding.h"
@@ -259,6 +260,24 @@ std::string_view Peers::assigned_name(const NodeId& node) const {
 bool Peers::may_command(std::string_view name, std::string_view topic) const {
   const PeerRule* const rule = is_name(name) ? rule_of(name) : nullptr;
   return rule && any_filter_matches(rule->send_commands, name, topic);
+}
+
+bool Peers::commands_others(std::string_view name, std::string_view topic) const {
+  // The messages of a gateway that has not proven its name behind a relay have that relay's name, or none. Its mirrored
+  // topics would pass for those of another gateway.
+  const PeerRule* const own = rule_of(name);
+  if (name.empty() || (own && !own->relay_commands.empty())) return false;
+  const auto is_for_another = [&](const std::string& filter) {
+    if (!filter.contains("{node}")) return mqtt::matches(filter, topic);
+    std::string for_all;
+    for (const auto level : std::views::split(filter, '/'))
+      for_all.append(std::string_view(level).contains("{node}") ? "+" : std::string_view(level)).push_back('/');
+    for_all.pop_back();
+    return mqtt::matches(for_all, topic) && !any_filter_matches({filter}, name, topic);
+  };
+  return std::ranges::any_of(rules_, [&](const PeerRule& rule) {
+    return rule.name != name && std::ranges::any_of(rule.commands, is_for_another);
+  });
 }
 
 std::string_view Peers::certified_name(const NodeId& sender, const event::Block& block) const {

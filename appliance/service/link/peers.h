@@ -111,6 +111,8 @@ class Peers {
   std::string_view name_of(const NodeId& node) const;
   /// Returns true if a message that has entered at the node of this name may become a command under this topic.
   bool may_command(std::string_view name, std::string_view topic) const;
+  /// Returns true if a node other than the one of this name may get commands under this topic.
+  bool commands_others(std::string_view name, std::string_view topic) const;
   /// Returns the names of the certificates that were recently refused because they have no role. A name leaves the list
   /// when a rule names it, or when it connects with a role.
   std::vector<std::string> without_role() const;

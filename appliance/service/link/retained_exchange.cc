@@ -39,8 +39,9 @@ RetainedExchange::RetainedExchange(Options options, port::Loop& loop)
   });
 }
 
-void RetainedExchange::add_route(std::unique_ptr<RouteOffers> route) {
+void RetainedExchange::add_route(std::unique_ptr<RouteOffers> route, std::unique_ptr<RouteWills> wills) {
   routes_.push_back(std::move(route));
+  wills_.push_back(std::move(wills));
   changes_ = options_.state->changes();
   changes_timer_->start(kCompareChangesEvery, [this] { compare_if_changed(); });
 }
@@ -57,6 +58,10 @@ void RetainedExchange::compare_routes() {
   for (const auto& route : routes_) route->compare();
 }
 
+void RetainedExchange::compare_wills() {
+  for (const auto& route : wills_) route->compare();
+}
+
 void RetainedExchange::return_commands(const std::string& upstream,
                                        const std::optional<link::RetainedRuns>& forgotten_by) {
   for (const auto& route : routes_) route->return_commands(upstream, forgotten_by);
@@ -67,10 +72,11 @@ void RetainedExchange::stop() {
   news_timer_->cancel();
   changes_timer_->cancel();
   for (const auto& route : routes_) route->stop();
+  for (const auto& route : wills_) route->stop();
 }
 
 bool RetainedExchange::writing() const {
-  return std::ranges::any_of(routes_, &RouteOffers::writing);
+  return std::ranges::any_of(routes_, &RouteOffers::writing) || std::ranges::any_of(wills_, &RouteWills::writing);
 }
 
 /// The datacenter behind a relay is replaced, while the links of the gateways stay open. Only the relay notices that,
@@ -78,6 +84,7 @@ bool RetainedExchange::writing() const {
 void RetainedExchange::ask_for_summaries(std::string passed) {
   connected_at_ = loop_.now();
   compare_routes();
+  compare_wills();
   if (!options_.relays || passed.size() >= event::kPassedNodesMax * kMarkSize) return;
   if (!asking_ || passed.size() < asking_->size()) asking_ = std::move(passed);
   if (ask_timer_->pending()) return;
@@ -91,7 +98,7 @@ void RetainedExchange::ask_for_summaries(std::string passed) {
 bool RetainedExchange::take(ByteView body) {
   auto request = peer::unpack<link::RetainedRequest>(body);
   if (!request || request->marks.empty() || request->marks.size() % kMarkSize != 0) return false;
-  if (request->differing.empty() && request->beaten.empty()) {
+  if (!request->is_answer()) {
     if (!lists_mark(request->marks, options_.self.text())) ask_for_summaries(std::move(request->marks));
     return true;
   }
@@ -104,6 +111,12 @@ bool RetainedExchange::take(ByteView body) {
     if (route->category() == request->category) route->take(request->differing);
     route->take_beaten(request->beaten);
   }
+  for (const auto& route : wills_) {
+    if (route->category() != request->category) continue;
+    if (request->wills_differ) route->restart();
+    if (!request->published_wills.empty()) route->take_published(request->published_wills);
+  }
+  if (!request->published_wills.empty()) compare_routes();  // a retained will has replaced a value there
   return true;
 }
 
