@@ -185,6 +185,9 @@ TEST(Deployments, seeds_with_sites_that_once_failed) {
       25001211,  // the same
       23001661,  // the same
       12000201,  // the same
+      25004279,  // the copy of a retained value overtakes an earlier message of its publisher on another worker
+      23010619,  // the order of messages after their origin is wiped
+      23012949,  // the same
   };
   std::map<std::string, uint64_t> totals;
   for (const uint64_t seed : kSeeds)
