@@ -5,7 +5,9 @@ import time
 import pytest
 
 from harness.devices import Device
-from harness.sites import Sites, broker_at, publish, retained, wait_retained
+from harness.reloads import reload
+from harness.sites import WAIT, Sites, broker_at, publish, retained, wait_retained
+from harness.waiting import wait_until
 
 LAMP, MARK = "shops/shop-1/lamp", "shops/shop-1/mark"
 
@@ -81,3 +83,22 @@ def test_a_shop_does_not_replace_the_retained_command_of_another_one(sites, text
     wait_retained(dc, {door: "open", LAMP: "off"})
     wait_retained(sites.gateway(dc, name="shop-2"), {door: "open"})
     assert f"command_denied sender=shop-1 topic={door}" in dc.log()
+
+
+def test_a_deletion_outlasts_the_many_deletions_of_another_shop_and_a_restart(sites):
+    dc = sites.datacenter()
+    gateway, busy = sites.gateway(dc), sites.gateway(dc, name="shop-2")
+    publish(dc, {LAMP: "on", MARK: "1"})
+    wait_retained(gateway, {LAMP: "on", MARK: "1"})
+    gateway.stop()
+    publish(dc, {LAMP: ""}, qos=0)
+    publish(busy, existing := {f"stock/{number}": "1" for number in range(50)})
+    orders = [f"shops/shop-2/order/{number}" for number in range(40_000)]
+    for text in ("open", ""):
+        publish(busy, dict.fromkeys(orders, text))
+    wait_until(lambda: dc.status()["mqtt"]["retained_deletions_evicted"] > 0 and busy.route("shops")["queued"] == 0, WAIT)
+    dc.stop()
+    sites.start(dc)
+    wait_retained(sites.start(gateway), {MARK: "1"})
+    reload(busy, {**busy.tables, "route": [*busy.tables["route"], {"name": "stock", "topics": ["stock/#"], "to": ["dc"]}]})
+    wait_retained(dc, existing, "stock/#")

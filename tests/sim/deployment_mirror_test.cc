@@ -60,7 +60,8 @@ struct PriceList {
       world, fabric,
       options("shop",
               "[[upstream]]\nname = 'dc'\ntls = true\naddresses = ['dc:3706']\nsubscribe = [{ filter = 'prices/#' }]\n"
-              "[[route]]\nname = 'all'\ntopics = ['sales/#']\nto = ['dc']\n")};
+              "[[route]]\nname = 'all'\ntopics = ['sales/#']\nto = ['dc']\n"
+              "spool = { size_max = '1MiB', on_full = 'drop_oldest' }\n")};
   MqttClient loader{world, fabric, {.name = "loader", .durable = false}, [] { return "dc"; }};
 };
 
@@ -69,7 +70,6 @@ TEST(Mirrors, values_down_a_link_share_their_syncs) {
   list.shop.start();
   ASSERT_TRUE(list.arrives_within(2min));
   list.world.run_for(5s);
-  std::puts(("syncs: " + std::to_string(list.shop.store().syncs)).c_str());
   EXPECT_LT(list.shop.store().syncs, 200U);
 }
 
@@ -81,6 +81,23 @@ TEST(Mirrors, values_pass_a_slow_link_that_is_reset_every_few_seconds) {
   for (; resets < 60 && !list.arrives_within(5s); ++resets) list.fabric.reset_between("dc", "shop");
   EXPECT_GT(resets, 2);
   EXPECT_EQ(list.shop.mqtt().retained.get(), 5000U);
+}
+
+TEST(Mirrors, values_that_a_full_spool_has_dropped_follow_on_the_open_link) {
+  PriceList list(0);
+  list.shop.start();
+  MqttClient till{list.world, list.fabric, {.name = "till", .durable = false}, [] { return "shop"; }};
+  till.start();
+  list.world.run_for(10s);
+  list.fabric.way("shop", "dc").bytes_per_second = 100'000;
+  for (int i = 0; i < 1000; ++i) {
+    std::string receipt(10'000, ' ');  // that no link can compress
+    for (char& c : receipt) c = static_cast<char>(list.world.random().next());
+    till.publish({"sales/" + std::to_string(i), receipt, 0, 1, true});
+  }
+  list.world.run_for(4min);
+  ASSERT_LT(list.dc.mqtt().retained.get(), list.shop.mqtt().retained.get());
+  EXPECT_TRUE(list.arrives_within(5min));
 }
 
 }  // namespace
