@@ -41,6 +41,13 @@ class RetainedState {
   virtual bool compares() const = 0;
   /// Finds what routes may forward, so it leaves out commands, and values whose origin is unknown.
   virtual std::unique_ptr<Search> search(std::vector<std::string> filters) = 0;
+  /// Does the same for one topic.
+  std::optional<Message> find(const std::string& topic) {
+    std::vector<Message> found;
+    for (const auto one = search({topic}); one->next(found);) {
+    }
+    return found.empty() ? std::nullopt : std::optional(std::move(found.front()));
+  }
   /// Finds the commands that have come by this path, and have kept their topic. With `forgotten_by`, only those that
   /// this broker has forgotten.
   virtual std::unique_ptr<Search> search_commands(std::vector<std::string> filters, link::RetainedPath path,

@@ -38,6 +38,7 @@ Block state_block(Block block, std::string body) {
 
 Block wrap_value(OfferedValue value) {
   Block& message = value.message;
+  if (value.will != 0) message.stamp = {.version = 1};
   PH_ASSERT(message.stamp.version != 0, "only the stamp keeps the block from receivers that do not know it");
   std::string body(1, value.returned ? returned_value : value.second_hand ? second_hand_value : own_value);
   if (value.will != 0) {
@@ -113,6 +114,10 @@ std::string encode_provenance(const Block& block) {
   put_sized(out, block.node_name);
   for (const std::string& hop : block.hops) put_sized(out, hop);
   return out;
+}
+
+bool has_origin(const std::shared_ptr<const std::string>& provenance, const NodeId& node) {
+  return provenance && provenance->starts_with(node.bytes());
 }
 
 bool restore_provenance(ByteView provenance, Block& block) {

@@ -41,7 +41,7 @@ struct WillList {
   std::vector<uint64_t> ended{};
 };
 
-/// Requires a stamp.
+/// Requires a stamp, except for a will.
 Block wrap_value(OfferedValue value);
 /// Returns nullopt for each other block, and for a malformed one.
 std::optional<OfferedValue> unwrap_value(const Block& block);
@@ -58,6 +58,8 @@ bool is_answered(const Block& block);
 /// Returns where a message has entered, and which nodes it has passed. A broker stores this with a retained value, so
 /// that templates, grants and the stop of loops treat a later offer of the value like the message itself.
 std::string encode_provenance(const Block& block);
+/// Returns true if the message has entered at this node. `provenance` may be null.
+bool has_origin(const std::shared_ptr<const std::string>& provenance, const NodeId& node);
 /// Returns false if the bytes are malformed.
 bool restore_provenance(ByteView provenance, Block& block);
 

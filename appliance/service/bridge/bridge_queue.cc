@@ -148,6 +148,7 @@ std::string BridgeQueue::encode(const bridge::Received& message, const std::stri
   block.retain = message.retain;
   if (message.expiry) block.expiry_seconds_plus_one = uint64_t{*message.expiry} + 1;
   if (message.retain || message.expiry) block.published = publish_time(options_.clock, loop_.now());
+  if (message.retain) block.stamp = options_.stamp_of(topic);
   block.properties = message.properties;
   block.payload = message.payload;
   return event::encode(block);

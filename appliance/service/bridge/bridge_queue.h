@@ -19,6 +19,7 @@
 #include "base/elapsed_clock.h"
 #include "base/ids.h"
 #include "base/metrics.h"
+#include "base/retained_stamp.h"
 #include "core/bridge/client.h"
 #include "port/keyed_store.h"
 #include "port/loop.h"
@@ -39,6 +40,8 @@ struct BridgeQueueOptions {
   std::string site;
   std::function<bool()> room = [] { return true; };                      // on the disk
   std::function<uint64_t()> waiting_bytes = [] { return uint64_t{0}; };  // in the log
+  /// See RetainedCopies::note_received().
+  std::function<RetainedStamp(const std::string& topic)> stamp_of = [](const auto&) { return RetainedStamp(); };
   const ElapsedClock* clock = nullptr;
 };
 

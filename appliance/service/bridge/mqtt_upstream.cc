@@ -167,7 +167,7 @@ void MqttUpstream::connect() {
 }
 
 void MqttUpstream::on_open(port::Connection&) {
-  feeder_.connected_at = loop_.now();
+  feeder_.connected();
   client_.opened(*login_, loop_.now());
   pump_.soon();
 }

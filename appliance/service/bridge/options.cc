@@ -140,6 +140,12 @@ Result<std::unique_ptr<UpstreamOutput>> open_bridge_output(const OutputContext& 
   if (context.received.log && context.broker) {
     BridgeQueueOptions received = bridge_queue_options(context.settings, from, broker);
     received.clock = context.clock;
+    received.stamp_of = [routes = options.messages](const std::string& topic) {
+      RetainedStamp out;
+      for (const auto& [route, messages] : routes)
+        if (messages.copies) out = std::max(out, messages.copies->note_received(topic));
+      return out;
+    };
     received.room = context.received.room;
     received.waiting_bytes = context.received.waiting_bytes;
     queue = std::make_unique<BridgeQueue>(std::move(received), *context.received.log, context.loop, context.store,

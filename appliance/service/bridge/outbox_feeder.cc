@@ -79,6 +79,16 @@ void OutboxFeeder::start(const std::vector<port::EventSource*>& sources) {
   outbox_.progress().keep_streams([&open](StreamId id) { return open.contains(id); });
 }
 
+void OutboxFeeder::connected() {
+  connected_at_ = loop.now();
+  for (size_t i = 0; i < route_queues_; ++i) {
+    const port::EventSource& source = queues_[i].source();
+    const auto oldest = source.counters().oldest_unacked;
+    if (const auto& copies = routes_[source.route()].copies)
+      copies->connected(oldest ? std::optional<Duration>(loop.wall_now() - *oldest) : std::nullopt);
+  }
+}
+
 void OutboxFeeder::advance() {
   for (DeliveryQueue& queue : queues_) queue.settle();
 }
@@ -243,10 +253,7 @@ void OutboxFeeder::read_message(uint64_t number, Work& work) {
     if (const auto parked = stream.queue->source().parked(message.topic); parked && parked->stream != stream.id)
       park(item, message.topic);  // behind the earlier ones
   message.skipped = known || item.fate != Fate::delivered;
-  if (message.retain && !message.skipped && stream.options->copies && !stream.is_copies) {
-    const Duration age = age_of(entry.block, stream.options->clock, loop.now(), loop.wall_now()).time;
-    stream.options->copies->note_sent(entry.block, age > std::min(loop.now() - connected_at, kLateAfter));
-  }
+  if (!message.skipped) note_retained(stream, item, false);
   work.awaits_record |= restored;
   ++work.in_runs;
   stream.messages.push_back(std::move(message));
@@ -350,6 +357,14 @@ void OutboxFeeder::remember(const Stream& stream, const Run& run, size_t index) 
   outbox_.progress().remember(stream.id, run.items[index - (index > 0)].place, item.place, item.reason);
 }
 
+void OutboxFeeder::note_retained(const Stream& stream, const Item& item, bool confirmed) const {
+  const event::Block& block = item.piece.entry->block;
+  if (!block.retain || !stream.options->copies || stream.is_copies) return;
+  const Duration age = age_of(block, stream.options->clock, loop.now(), loop.wall_now()).time;
+  const bool late = age > std::min(loop.now() - connected_at_, kLateAfter);
+  if (late || !confirmed) stream.options->copies->note_sent(block, late, confirmed);
+}
+
 void OutboxFeeder::report(const Item& item) {
   if (item.fate == Fate::delivered || item.fate == Fate::parked) return;
   Work& work = works_.at(item.work);
@@ -376,6 +391,7 @@ void OutboxFeeder::settle(Stream& stream) {
       Work& work = works_.at(item.work);
       if (item.fate == Fate::denied && !denied) denied = item.place;
       if (item.fate == Fate::refused || (denied && item.fate == Fate::delivered)) remember(stream, run, i);
+      if (!denied && item.fate == Fate::delivered) note_retained(stream, item, true);
       if (!denied) report(item);
       if (denied && std::exchange(rewound, item.work) != item.work) {
         work.next = item.at;

@@ -32,7 +32,8 @@ class OutboxFeeder final : public DeliveryTarget {
                bridge::Outbox& outbox, port::Loop& on);
 
   void start(const std::vector<port::EventSource*>& sources);
-  Instant connected_at{};  // of the present connection
+  /// Call when a connection opens.
+  void connected();
   /// Adds a bounded amount of messages to the outbox. Returns the time of the next call.
   Instant feed();
   void apply(const bridge::RunEvent& event);
@@ -119,6 +120,7 @@ class OutboxFeeder final : public DeliveryTarget {
   bool deny(Stream& stream, Item& item, const std::string& topic);
   bool park(Item& item, const std::string& topic);
   void remember(const Stream& stream, const Run& run, size_t index);
+  void note_retained(const Stream& stream, const Item& item, bool confirmed) const;
   void report(const Item& item);
   void settle(Stream& stream);
   void finish_if_done(uint64_t number);
@@ -129,6 +131,7 @@ class OutboxFeeder final : public DeliveryTarget {
   port::WriteBatch obsolete_;         // stays empty: no bounds of batches are stored
   std::deque<DeliveryQueue> queues_;  // those of the routes, and then those of their RetainedCopies
   size_t route_queues_ = 0;
+  Instant connected_at_{};
   size_t next_queue_ = 0;
   std::map<StreamId, Stream> streams_;
   std::map<uint64_t, Stream*> runs_;

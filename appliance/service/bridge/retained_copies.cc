@@ -14,6 +14,8 @@ namespace {
 // The broker's own values and waiting messages arrive first. A long queue of them needs the second search.
 constexpr Duration kFirstCopiesAfter = 2s;
 constexpr Duration kLastCopiesAfter = 30s;
+constexpr Duration kOldValuesFor = 10s;  // after a connection has opened
+constexpr Duration kBacklogMargin = 1s;  // a value is older than its record in the spool
 
 }  // namespace
 
@@ -42,13 +44,35 @@ void RetainedCopies::send_all() {
   committer_.request_alone(std::move(entries), [] {}, commit::Sync::later);
 }
 
-void RetainedCopies::note_sent(const event::Block& message, bool late) {
+void RetainedCopies::connected(std::optional<Duration> backlog) {
+  connected_at_ = backlog ? loop_.now() : Instant::min();
+  backlog_since_ = loop_.now() - backlog.value_or(Duration()) - kBacklogMargin;
+}
+
+/// A client here has written a topic during an outage. The broker still has the old value, and sends it for the new
+/// subscription. That must not undo the write. The broker's message could also be newer than the one from here, so
+/// the value is then sent once more.
+RetainedStamp RetainedCopies::note_received(const std::string& topic) {
+  if (loop_.now() > connected_at_ + kOldValuesFor) return {};
+  std::optional<port::Message> value = state_.find(topic);
+  if (!value || event::has_origin(value->provenance, route_.broker) || loop_.now() - value->age < backlog_since_)
+    return {};
+  const RetainedStamp stamp = value->stamp;
+  if (!route_.block_of(std::move(*value))) return {};
+  if (const auto sent = sent_.find(topic); sent != sent_.end()) {
+    sent->second = {.late = true};
+    search_soon();
+  }
+  return {stamp.version - 1, stamp.origin};
+}
+
+void RetainedCopies::note_sent(const event::Block& message, bool late, bool confirmed) {
   if (!message.stamp) return;
   const bool follows = sent_.contains(message.topic);
   if (!follows && !late && !all_) return;
   if (follows || sent_.size() < kTopicsMax) {
     Sent& sent = sent_[message.topic];
-    sent = {message.stamp, late || sent.late};
+    sent = {confirmed && follows ? sent.stamp : message.stamp, late || sent.late};
   } else {
     all_ = true;
   }
@@ -76,8 +100,8 @@ void RetainedCopies::end_search() {
   if (std::exchange(again_, false) && !sent_.empty()) timer_->start(kLastCopiesAfter, [this] { begin_search(); });
 }
 
-/// Both brokers get a value for one topic during an outage. Afterwards, each one's message replaces the value of the
-/// other. Or a denied message, or a dead letter, is sent after its successor. So the present value follows a late
+/// Both brokers get a value for one topic while their connection hangs. Then each one's message replaces the value of
+/// the other. Or a denied message, or a dead letter, is sent after its successor. So the present value follows a late
 /// message. In all other cases, the broker's own values do not return to it, and it gets no deletions.
 bool RetainedCopies::is_lacking(const port::Message& value) {
   if (const auto sent = sent_.find(value.topic); sent != sent_.end()) {
@@ -85,10 +109,7 @@ bool RetainedCopies::is_lacking(const port::Message& value) {
     sent->second.stamp = value.stamp;
     return true;
   }
-  event::Block way;
-  const bool its_own =
-      value.provenance && event::restore_provenance(*value.provenance, way) && way.id.origin == route_.broker;
-  return all_ && !its_own && !value.payload.empty();
+  return all_ && !value.payload.empty() && !event::has_origin(value.provenance, route_.broker);
 }
 
 port::Pulled RetainedCopies::next(size_t bytes_max) {

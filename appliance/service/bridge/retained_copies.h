@@ -40,8 +40,13 @@ class RetainedCopies final : public port::EventSource {
 
   /// Call when the broker has begun a new session. It may have lost its retained values with the last one.
   void send_all();
-  /// Call for each retained message of the route that leaves. `late`: it has waited for the broker.
-  void note_sent(const event::Block& message, bool late);
+  /// Call when a connection opens, with the age of the oldest message of the route that the broker has not confirmed.
+  void connected(std::optional<Duration> backlog);
+  /// Call for each retained message of the broker. Returns the stamp with which it loses against a value of this node;
+  /// none if it is the newer one.
+  RetainedStamp note_received(const std::string& topic);
+  /// Call for each retained message of the route that leaves, and again if it is `late` only when it is confirmed.
+  void note_sent(const event::Block& message, bool late, bool confirmed);
   uint64_t sent() const { return next_; }
 
   // port::EventSource
@@ -86,7 +91,9 @@ class RetainedCopies final : public port::EventSource {
   bool again_ = false;                // a further search follows
   std::unique_ptr<port::RetainedState::Search> search_;
   std::vector<port::Message> found_;
-  bool searching_ = false;  // until `found_` is empty, too
+  bool searching_ = false;                 // until `found_` is empty, too
+  Instant connected_at_ = Instant::min();  // of the last connection that began with a backlog
+  Instant backlog_since_{};
   StreamId stream_;
   uint64_t next_ = 0;
   uint64_t settled_ = 0;

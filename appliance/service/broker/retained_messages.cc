@@ -73,6 +73,12 @@ RetainedStore::Arrival RetainedMessages::admit(const std::shared_ptr<session::Me
     return message->offered ? Arrival::known : Arrival::older;
   }
   if (!message->retain || !message->stamp) return message->offered ? Arrival::known : Arrival::newer;
+  // A bridged broker returns the values of this node with each subscription. They must not become its own.
+  if (message->provenance && message->path == 0 && !message->offered)
+    if (const session::MessagePtr present = clients_.find(message->topic);
+        present && session::is_own(*present) && present->payload.view() == message->payload.view() &&
+        message->stamp > present->stamp)
+      message->provenance.reset();
   const Arrival arrival = of_topic(message->topic).examine(message);
   if (arrival == Arrival::older) message->retain = false;  // or a subscriber that is a bridge would retain it
   if (arrival == Arrival::relabelled) context_.mail.send_or_handle(kRetainedWriter, HubMessage{message, 1});
