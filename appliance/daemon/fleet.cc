@@ -101,6 +101,7 @@ void Fleet::publish_states() {
                 .links = events.targets().links(),
                 .server = input ? &input->server() : nullptr,
                 .broker = assembly_.broker() ? &assembly_.broker()->sink() : nullptr,
+                .retained = assembly_.broker() ? &assembly_.broker()->retained() : nullptr,
                 .wills = assembly_.storage().remote_wills(),
                 .answer = std::bind_front(&relay::RetainedExchange::pass_back, events.targets().retained())});
 }

@@ -45,7 +45,7 @@ def wait_wills(node, count):
 def test_a_lost_shop_has_its_wills_published_and_its_presence_restored(sites, device):
     dc = sites.datacenter(to=({"mqtt": "{topic}"}, "files"))
     relay = sites.relay(dc)
-    lost = sites.gateway(dc, topics=["shops/{node}/#", "all/#"], filter=[{"mask": "4711", "replace": "9"}])
+    lost = sites.gateway(dc, topics=["shops/#", "all/#"], filter=[{"mask": "4711", "replace": "9"}])
     behind = sites.gateway(relay, name="shop-2")
     other = sites.gateway(dc, name="shop-3")
     sites.wait_subscribed(dc, lost, behind, other)
@@ -55,15 +55,16 @@ def test_a_lost_shop_has_its_wills_published_and_its_presence_restored(sites, de
     for name, lamp in lamps.items():
         lamp.publish(f"shops/{name}/lamp", [ONLINE], 1, retain=True).wait_idle()
     presses = [device(node, "press", f"shops/{node.name}/press") for node in (lost, behind)]
-    device(lost, "masked", "shops/shop-1/masked", payload=4711)
+    device(lost, "masked", "shops/shop-1/masked/4711", payload=4711)
     device(lost, "shared", "all/status")
     device(lost, "patient", "shops/shop-1/patient", props={"will_delay": 3600})
     unrouted = device(lost, "unrouted", "local/status")
-    wait_wills(dc, 8)
-    leaving = devices.connect(broker_at(lost.mqtt_port), "leaving", will={"topic": "shops/shop-1/leaving", "payload": "0"})
+    rover = device(lost, "rover", "shops/rover", retain=True)
     wait_wills(dc, 9)
+    leaving = devices.connect(broker_at(lost.mqtt_port), "leaving", will={"topic": "shops/shop-1/leaving", "payload": "0"})
+    wait_wills(dc, 10)
     leaving.send(wire.disconnect(5)).drop()
-    wait_wills(dc, 8)
+    wait_wills(dc, 9)
 
     wait_until(lambda: retained(dc, STATE).get(STATE) == "1", WAIT, "the relay has reported its gateway", step=0.2)
     sites.cut(lost, behind)
@@ -71,27 +72,33 @@ def test_a_lost_shop_has_its_wills_published_and_its_presence_restored(sites, de
     dc.stop()  # it knows the wills from its disk
     sites.start(dc)
     publish(lost, {"shops/shop-1/reading": "7"}, retain=False)
-    wills = {("shops/shop-1/lamp", OFFLINE), ("shops/shop-1/press", OFFLINE), ("shops/shop-1/masked", 9), ("all/status", OFFLINE)}
+    rover.stop()
+    wait_until(lambda: retained(lost, "shops/rover"), WAIT, "the will of the device that moves")
+    publish(dc, {"shops/rover": str(ONLINE)})
+    device(behind, "new", "shops/shop-2/new")
+    wills = {("shops/shop-1/lamp", OFFLINE), ("shops/shop-1/press", OFFLINE), ("shops/shop-1/masked/9", 9), ("all/status", OFFLINE)}
     application.wait(lambda: wills & set(application.received))
     assert time.monotonic() - cut_at >= 60
     application.wait(lambda: ("shops/shop-2/press", OFFLINE) in application.received)
     wills |= {("shops/shop-2/lamp", OFFLINE), ("shops/shop-2/press", OFFLINE)}
     application.wait(lambda: wills <= set(application.received))
     assert sorted(one for one in application.received if one[1] != ONLINE) == sorted(wills)
-    assert retained(dc, "shops/#") == {"shops/shop-1/lamp": "0", "shops/shop-2/lamp": "0", "shops/shop-3/lamp": "1"}
+    assert retained(dc, "shops/#") == {"shops/shop-1/lamp": "0", "shops/shop-2/lamp": "0", "shops/shop-3/lamp": "1",
+                                       "shops/rover": "1"}
     assert bystander.received == []
     assert dc.route("all", "files")["in"] == 3  # once
     assert [alarm for alarm in dc.status()["alarms"] if "command" in alarm["code"]] == []  # once
 
     sites.mend(lost, behind)
-    wait_retained(dc, {f"shops/{name}/lamp": "1" for name in lamps})
+    wait_retained(dc, {"shops/rover": "1", **{f"shops/{name}/lamp": "1" for name in lamps}})
     for press in presses:
         press.wait(lambda press=press: len(press.connections) == 2)
     application.wait(lambda: ("shops/shop-1/reading", 7) in application.received)
     application.wait(lambda: all(application.numbers(f"shops/{name}/lamp")[-1] == ONLINE for name in lamps))
-    wait_wills(dc, 8)
+    wait_wills(dc, 9)
+    assert application.numbers("shops/shop-2/new") == []
     assert [len(one.connections) for one in (*lamps.values(), unrouted, *presses)] == [1, 1, 1, 1, 2, 2]
-    assert retained(lost, "shops/#") == {"shops/shop-1/lamp": "1"}
+    assert retained(lost, "shops/shop-1/#") == {"shops/shop-1/lamp": "1"}
 
 
 def test_the_datacenter_knows_just_the_wills_that_are_routed_and_granted(sites, device):

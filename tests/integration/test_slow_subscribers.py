@@ -48,7 +48,7 @@ def test_a_display_of_one_shop_does_not_hold_up_the_messages_of_another(net, pub
         sensor.ping()
         publish(quiet, {DOOR: "1"}, retain=False)
         guard.wait(lambda: guard.received)
-        assert len(display.numbers) < READINGS // 5
+        assert len(display.numbers) < READINGS // 5 and "subscriber_stalled" not in dc.log()  # once
 
         display.hurry.set()
         deadline = time.monotonic() + 120

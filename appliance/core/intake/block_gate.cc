@@ -167,7 +167,7 @@ const Filter& BlockGate::filter_for(ByteView event, bool again) {
 
 BlockGate::Passed BlockGate::pass(const event::Block& block, bool again) {
   if (auto offer = event::unwrap_value(block)) {  // a retained value has the payload of a message, but is no event
-    const bool had_stamp = static_cast<bool>(offer->message.stamp);
+    const bool had_stamp = offer->message.stamp && offer->will == 0;
     Passed out = pass_message(std::move(offer->message), again);
     if (had_stamp) std::erase_if(out.blocks, [](const event::Block& message) { return !message.stamp; });
     for (event::Block& message : out.blocks)

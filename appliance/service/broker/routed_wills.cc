@@ -72,7 +72,7 @@ void RoutedWills::revive(uint64_t id) {
   const std::optional<Entry> entry = entry_of(id);
   if (!entry) return;
   const session::MessagePtr present = entry->message->retain ? indexes_.retained.find(entry->message->topic) : nullptr;
-  if (present && session::is_own(*present)) return;
+  if (present && session::is_own(*present) && present->payload.view() != entry->message->payload.view()) return;
   for (Worker* worker : workers_)
     worker->context().loop.post([worker, key = entry->key, message = entry->message] {
       const Client* const client = worker->context().find_client(key);

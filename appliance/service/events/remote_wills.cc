@@ -41,6 +41,12 @@ uint64_t id_of_will(ByteView key) {
   return Reader(key.substr(kWillKeyBytes - sizeof(uint64_t))).fixed<uint64_t>();
 }
 
+/// A device has left a site that is cut off, and has retained "online" at another one. Its will would replace that.
+bool has_moved(const std::optional<port::Message>& value, const NodeId& site, Duration down_for) {
+  constexpr Duration kUnnoticedMax = 5min;  // the link was down before its state said so
+  return value && !event::has_origin(value->provenance, site) && value->age < down_for + kUnnoticedMax;
+}
+
 }  // namespace
 
 size_t RemoteWills::cost_of(const Record& r) {
@@ -86,7 +92,7 @@ void RemoteWills::keep_targets(const std::set<uint64_t>& targets) {
   for (auto& [id, origin] : origins_)
     for (auto will = origin.wills.begin(); will != origin.wills.end();) {
       const auto target = Reader(ByteView(will->first).substr(kWillTargetAt)).fixed<uint64_t>();
-      will = targets.contains(target) ? std::next(will) : erase(origin, will);
+      will = targets.contains(target) || will->second.record.unreported ? std::next(will) : erase(origin, will);
     }
   write();
 }
@@ -116,7 +122,11 @@ void RemoteWills::add(uint64_t target, const event::OfferedValue& will, const po
   }
   changes_.put(key, peer::pack(record));
   insert(origin, std::move(key), std::move(record));
-  if (origin.down_since) origin.due = Instant::min();
+  // The site is back, although its state does not say so yet. This client has connected during the outage.
+  if (origin.down_since) {
+    origin.down_since = loop_.now();
+    origin.due = loop_.now() + kPublishAfter;
+  }
   write();
 }
 
@@ -161,7 +171,7 @@ void RemoteWills::tick(const Node& node) {
     if (connected)
       report(origin, node);
     else if (site)
-      publish_due(id, origin, *site, node.broker, left);
+      publish_due(id, origin, *site, node, left);
     else if (now - origin.down_since.value_or(now) >= kUnknownSiteFor)
       while (!origin.wills.empty()) erase(origin, origin.wills.begin());
   }
@@ -169,8 +179,7 @@ void RemoteWills::tick(const Node& node) {
   write();
 }
 
-void RemoteWills::publish_due(const NodeId& id, Origin& origin, const Site& site, port::MessageSink& broker,
-                              size_t& left) {
+void RemoteWills::publish_due(const NodeId& id, Origin& origin, const Site& site, const Node& node, size_t& left) {
   const Instant now = loop_.now();
   origin.due = Instant::max();
   for (auto& [key, will] : origin.wills) {
@@ -183,7 +192,8 @@ void RemoteWills::publish_due(const NodeId& id, Origin& origin, const Site& site
       continue;
     }
     will.published = true;
-    if (!site.may_send(r.sent_topic)) continue;
+    const Duration down_for = now - origin.down_since.value_or(now);
+    if (!site.may_send(r.sent_topic) || (r.retain && has_moved(node.retained.find(r.topic), id, down_for))) continue;
     --left;
     if (!std::exchange(r.unreported, true)) changes_.put(key, peer::pack(r));
     // Without a stamp, it loses against each value of its site, and no route offers it to another one.
@@ -195,13 +205,13 @@ void RemoteWills::publish_due(const NodeId& id, Origin& origin, const Site& site
                           .properties = r.properties,
                           .ungranted_sender = std::string(port::kNoSender),
                           .keeps_command = r.keeps_command};
-    broker.publish(std::move(message), guarded(alive_, [this, id, name = key](const Result<>& outcome) {
-                     if (outcome) ++counters_.remote_wills_published;
-                     const auto of = origins_.find(id);
-                     if (outcome || of == origins_.end() || !of->second.wills.contains(name)) return;
-                     of->second.wills.at(name).published = false;
-                     of->second.due = Instant::min();
-                   }));
+    node.broker.publish(std::move(message), guarded(alive_, [this, id, name = key](const Result<>& outcome) {
+                          if (outcome) ++counters_.remote_wills_published;
+                          const auto of = origins_.find(id);
+                          if (outcome || of == origins_.end() || !of->second.wills.contains(name)) return;
+                          of->second.wills.at(name).published = false;
+                          of->second.due = Instant::min();
+                        }));
   }
 }
 

@@ -19,6 +19,7 @@
 #include "codec/event/retained_state.h"
 #include "core/link/retained_digest.h"
 #include "port/message_sink.h"
+#include "port/retained_state.h"
 #include "store/commit/committer.h"
 
 namespace ph::relay {
@@ -47,7 +48,8 @@ class RemoteWills {
   RemoteWills(port::Loop& loop, commit::Committer& committer) : loop_(loop), committer_(committer) {}
   /// Errors: of the store.
   Result<> load(port::KeyedStore& store);
-  /// Forgets the wills that other {mqtt} targets have brought. A target is a hash of its route and template.
+  /// Forgets the wills that other {mqtt} targets have brought, unless they wait for their report. A target is a hash of
+  /// its route and template.
   void keep_targets(const std::set<uint64_t>& targets);
 
   /// Keeps a will. `message` is what the target would publish for it.
@@ -62,6 +64,7 @@ class RemoteWills {
   struct Node {
     std::function<std::optional<Site>(const NodeId& origin)> site_of;  // nullopt: it is replaced or forgotten
     port::MessageSink& broker;
+    port::RetainedState& retained;
     std::function<void(const link::RetainedRequest&)> answer;
   };
   /// Call it once a second.
@@ -103,7 +106,7 @@ class RemoteWills {
   void insert(Origin& origin, std::string key, Record record);
   Wills::iterator erase(Origin& origin, Wills::iterator will);
   void write();
-  void publish_due(const NodeId& id, Origin& origin, const Site& site, port::MessageSink& broker, size_t& left);
+  void publish_due(const NodeId& id, Origin& origin, const Site& site, const Node& node, size_t& left);
   void report(Origin& origin, const Node& node);
 
   port::Loop& loop_;

@@ -86,7 +86,6 @@ void RouteWills::stop() {
 std::optional<event::Block> RouteWills::block_of(uint64_t id) const {
   std::optional<port::ClientWills::Will> will = wills_.find(id);
   if (!will || is_state_of_host(will->message.topic)) return std::nullopt;
-  will->message.stamp = {.version = 1};
   std::optional<event::Block> block = route_.block_of(std::move(will->message));
   if (!block) return std::nullopt;
   return event::wrap_value({.message = std::move(*block), .will = id, .will_delay = will->delay});

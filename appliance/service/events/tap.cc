@@ -88,7 +88,7 @@ std::optional<event::Block> Tap::block_of(size_t route, port::Message message) c
     return std::nullopt;
   EntryFilters::Dropped not_counted;  // they were counted when the message was published
   auto block = filtered(route, head_of(message), not_counted);
-  return block && block->stamp ? block : std::nullopt;
+  return block && block->stamp == message.stamp ? block : std::nullopt;  // a mask in the topic removes the stamp
 }
 
 void Tap::take(port::Message message, port::WriteBatch with, std::move_only_function<void(Result<>)> done) {

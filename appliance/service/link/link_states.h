@@ -37,8 +37,9 @@ class LinkStates {
   struct Node {
     const settings::Settings& settings;
     const std::vector<Upstream*>& links;
-    const LinkServer* server = nullptr;   // null: the node receives no links
-    port::MessageSink* broker = nullptr;  // null: it has none
+    const LinkServer* server = nullptr;       // null: the node receives no links
+    port::MessageSink* broker = nullptr;      // null: it has none
+    port::RetainedState* retained = nullptr;  // likewise
     RemoteWills& wills;
     std::function<void(const link::RetainedRequest&)> answer;  // see RetainedExchange::pass_back()
   };
