@@ -76,7 +76,8 @@ def test_a_lost_shop_has_its_wills_published_and_its_presence_restored(sites, de
     wait_until(lambda: retained(lost, "shops/rover"), WAIT, "the will of the device that moves")
     publish(dc, {"shops/rover": str(ONLINE)})
     device(behind, "new", "shops/shop-2/new")
-    wills = {("shops/shop-1/lamp", OFFLINE), ("shops/shop-1/press", OFFLINE), ("shops/shop-1/masked/9", 9), ("all/status", OFFLINE)}
+    wills = {("shops/shop-1/lamp", OFFLINE), ("shops/shop-1/press", OFFLINE),
+             ("shops/shop-1/masked/9", 9), ("all/status", OFFLINE)}
     application.wait(lambda: wills & set(application.received))
     assert time.monotonic() - cut_at >= 60
     application.wait(lambda: ("shops/shop-2/press", OFFLINE) in application.received)

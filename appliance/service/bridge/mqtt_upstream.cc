@@ -91,6 +91,9 @@ void MqttUpstream::pump() {
   client_.set_rate(rate);
   if (connection_ && client_.deadline() <= now) client_.transmitted(connection_->bytes_acked(), now);
   client_.tick(now);
+  using State = bridge::Client::State;
+  if ((client_.state() == State::preparing || client_.state() == State::ready) && std::exchange(awaits_connack_, false))
+    feeder_.connected();
   const bool sends = !finishing_ && client_.state() == bridge::Client::State::ready && rate.per_second != 0U;
   const Instant due = sends ? feeder_.feed() : Instant::max();
   client_.pump(now);
@@ -167,7 +170,7 @@ void MqttUpstream::connect() {
 }
 
 void MqttUpstream::on_open(port::Connection&) {
-  feeder_.connected();
+  awaits_connack_ = true;
   client_.opened(*login_, loop_.now());
   pump_.soon();
 }

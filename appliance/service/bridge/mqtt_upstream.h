@@ -101,6 +101,7 @@ class MqttUpstream final : public UpstreamOutput, private port::ConnectionHandle
   std::unique_ptr<port::Connection> connection_;
   std::unique_ptr<port::Connection> dead_;  // not destroyed inside its own callback
   Pump pump_{loop_, [this] { pump(); }};
+  bool awaits_connack_ = false;
   bool finishing_ = false;
   std::shared_ptr<void> token_ = std::make_shared<bool>();
 };

@@ -81,12 +81,15 @@ void OutboxFeeder::start(const std::vector<port::EventSource*>& sources) {
 
 void OutboxFeeder::connected() {
   connected_at_ = loop.now();
+  std::map<std::string, std::optional<Duration>> backlogs;  // a route can have several sources
   for (size_t i = 0; i < route_queues_; ++i) {
     const port::EventSource& source = queues_[i].source();
-    const auto oldest = source.counters().oldest_unacked;
-    if (const auto& copies = routes_[source.route()].copies)
-      copies->connected(oldest ? std::optional<Duration>(loop.wall_now() - *oldest) : std::nullopt);
+    std::optional<Duration>& backlog = backlogs[source.route()];
+    if (const auto oldest = source.counters().oldest_unacked)
+      backlog = std::max<Duration>(backlog.value_or(Duration()), loop.wall_now() - *oldest);
   }
+  for (const auto& [route, backlog] : backlogs)
+    if (const auto& copies = routes_[route].copies) copies->connected(backlog);
 }
 
 void OutboxFeeder::advance() {

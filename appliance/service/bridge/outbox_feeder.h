@@ -32,7 +32,7 @@ class OutboxFeeder final : public DeliveryTarget {
                bridge::Outbox& outbox, port::Loop& on);
 
   void start(const std::vector<port::EventSource*>& sources);
-  /// Call when a connection opens.
+  /// Call when the broker has accepted a connection.
   void connected();
   /// Adds a bounded amount of messages to the outbox. Returns the time of the next call.
   Instant feed();

@@ -55,8 +55,8 @@ void RetainedCopies::connected(std::optional<Duration> backlog) {
 RetainedStamp RetainedCopies::note_received(const std::string& topic) {
   if (loop_.now() > connected_at_ + kOldValuesFor) return {};
   std::optional<port::Message> value = state_.find(topic);
-  if (!value || event::has_origin(value->provenance, route_.broker) || loop_.now() - value->age < backlog_since_)
-    return {};
+  if (!value || event::has_origin(value->provenance, route_.broker)) return {};
+  if (const Instant written = loop_.now() - value->age; written < backlog_since_ || written > connected_at_) return {};
   const RetainedStamp stamp = value->stamp;
   if (!route_.block_of(std::move(*value))) return {};
   if (const auto sent = sent_.find(topic); sent != sent_.end()) {
