@@ -234,8 +234,9 @@ def test_the_dated_files_of_a_log_have_one_category(net, logs):
         append(logs / name, f"{name}\n")
     node = reader(net, {"dir": logs}).start()
     wait_total(node, "delivered", sum(map(len, names.values())))
-    assert {path.name: sorted(wait_lines(node, path.name, 1)) for path in node.events_dir.glob("[!.]*")} == {
-        f"logs_{category}".rstrip("_"): sorted(files) for category, files in names.items()}
+    expected = {f"logs_{category}".rstrip("_"): sorted(files) for category, files in names.items()}
+    assert {name: sorted(wait_lines(node, name, len(files))) for name, files in expected.items()} == expected
+    assert {path.name for path in node.events_dir.glob("[!.]*")} == expected.keys()
 
 
 @pytest.mark.parametrize("shop, payroll, refused", [

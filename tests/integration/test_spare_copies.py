@@ -204,7 +204,7 @@ def test_copies_go_when_another_program_fills_the_disk(net, small_disk):  # noqa
         post(edge, batch * 1024, 1024, 1024)
     wait_until(lambda: spare_records(edge) >= 4 and edge.total("queued") == 0, 20, edge.status)
     (edge.data / "ballast").write_bytes(bytes(free_bytes(edge.data) - 11 * MIB))  # the reserve is 12 MiB
-    wait_until(lambda: spare_records(edge) == 0, 20, edge.status)
+    wait_until(lambda: spare_records(edge) == 0 and free_bytes(edge.data) > 14 * MIB, 20, edge.status)
     post(edge, 4 * 1024, 1)
     # Sessions need twice the reserve, which the disk lacks even without the copies.
     assert {(one["code"], one["about"]) for one in edge.status()["alarms"]} <= {("disk_full", "mqtt")}  # once

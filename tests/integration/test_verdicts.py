@@ -238,7 +238,9 @@ def test_unread_lines_are_on_the_way(net):
 
     @eventually
     def _():
-        row, = audit([dc])["data"]
+        rows = audit([dc])["data"]
+        assert len(rows) == 1
+        row = rows[0]
         assert row["state"] == "on_the_way" and row["unread_bytes"] > 0 and row["waiting"][0]["node"] == "edge"
         assert row["arrived"] > 0 and 39_000 < row["arrived"] + row["on_the_way"] < 41_000
 
