@@ -122,8 +122,9 @@ void AuditCheck::judge(const Rows& rows) {
   judge_alarms();
 }
 
-/// An origin that loses its disk forgets the events beyond its last tally, and no node has heard of them. A clone
-/// whose original is cut off looks the same, so the answer must be true for one of two machines with one id.
+/// An origin that loses its disk forgets the events beyond its last tally, and the asked node has not heard of them,
+/// even if they still wait at a node that is down. A clone whose original is cut off looks the same, so the answer must
+/// be true for one of two machines with one id.
 void AuditCheck::judge_complete(const Flow& flow, const tally::Row& row) {
   const Duration age = stage_.world.wall() + asked_host(stage_, flow.destination)->clock_offset -
                        from_unix_ms(static_cast<int64_t>(row.until_ms));
@@ -151,7 +152,8 @@ void AuditCheck::judge_complete(const Flow& flow, const tally::Row& row) {
       absent_of_host.try_emplace(event.host);
       if (origin_ms(event) <= row.closed_ms) continue;  // the verdict is about the time after a closed period
       if (arrived.contains(n)) reported += arrived.at(n) - 1;
-      const bool forgotten = event.excuses.contains(d) && event.excuses.at(d).contains(Excuse::origin_disk);
+      const bool forgotten =
+          event.forgotten || (event.excuses.contains(d) && event.excuses.at(d).contains(Excuse::origin_disk));
       absent_of_host[event.host] += !arrived.contains(n) && !forgotten && acknowledged_[n] < stage_.world.now() - age;
     }
     const size_t clone = stage_.hosts.size() - 1;

@@ -43,6 +43,7 @@ struct LedgerEvent {
   bool log_gone = false;
   std::string log{};          // of a line in a file: the name of its log on that host
   bool on_lost_disk = false;  // at the accident
+  bool forgotten = false;     // its origin has returned to a snapshot from before it
 };
 
 struct Flow {
@@ -85,6 +86,7 @@ class DeliveryLedger {
   void lose_at_relay(size_t event, size_t destination) { events_[event].lost_at_relay.insert(destination); }
   void set_log(size_t event, std::string log) { events_[event].log = std::move(log); }
   void lose_with_disk(size_t event) { events_[event].on_lost_disk = true; }
+  void forget(size_t event) { events_[event].forgotten = true; }
   void lose_log(size_t event) { events_[event].log_gone = true; }
   /// Adds the further events of a run that had the same ones so far.
   void continue_with(const DeliveryLedger& later) { events_ = later.events_; }

@@ -226,7 +226,10 @@ void Operator::resume(Stage& future) {
   DiskLoss loss = disks_before_loss(future);
   // Events that the victim has not committed can still vanish in a crash.
   if (node.between_commits()) loss.after = find_events(bytes_below(node.files(), "/"));
+  const size_t known = stage_.ledger.events().size();
   stage_.ledger.continue_with(future.ledger);
+  for (size_t n = known; n < stage_.ledger.events().size(); ++n)
+    if (stage_.ledger.events()[n].host == victim) stage_.ledger.forget(n);
   excuse_by_accident(stage_.ledger, stage_.plan, loss);
   for (size_t host = 0; host < stage_.hosts.size(); ++host) {
     if (host == victim) continue;
