@@ -27,6 +27,16 @@ TEST(Mirrors, three_sites_end_as_one_ideal_broker_would) {
   EXPECT_GT(totals["topics with one right value"] + totals["topics with several right values"], 0U);
 }
 
+TEST(Mirrors, seeds_that_once_failed) {
+  constexpr uint64_t kSeeds[] = {
+      83000341,  // a local value overtakes older ones that wait for a slow subscriber
+      83001803,  // a local value overtakes an older one on its way to another worker
+  };
+  std::map<std::string, uint64_t> totals;
+  for (const uint64_t seed : kSeeds)
+    if (number_from("PH_SIM_SEED", seed) == seed) run_mirrors({seed, seed + 1}, totals);
+}
+
 /// A datacenter with retained prices, and a shop that lacks them.
 struct PriceList {
   explicit PriceList(size_t prices) {

@@ -153,11 +153,26 @@ void EventDelivery::unpark(Client& client, bool all) {
       drop(session::cause_of_expiry(*outgoing_.share()), copy.qos, m.record);
     else
       enqueue(client, outgoing_, copy, m.record);
+    if (client.connection && outgoing_.share()->stamp) repeat_local_value(client, copy);
     context_.when_stored(client, [completion = std::move(m.completion)] { completion->release(); });
   }
   if (!messages.empty()) return;
   client.parked.reset();
   clients_.erase(&client);
+}
+
+/// The messages of local clients are not parked. One of them may have replaced the value in outgoing_ while that has
+/// waited, so the subscriber gets the new value once more.
+void EventDelivery::repeat_local_value(Client& client, const session::Copy& copy) {
+  const session::MessagePtr parked = outgoing_.share();
+  const session::MessagePtr present = indexes_.retained.find_state(parked->topic);
+  if (!present || session::is_own(*parked) || !session::is_own(*present) || present->stamp <= parked->stamp) return;
+  if (!parked->retain || session::expired(present->view(), context_.loop.now())) return;
+  auto again = std::make_shared<session::Message>(*present);
+  again->offered = true;
+  if (context_.durable) again->number = context_.durable->next();
+  outgoing_.reset(std::move(again));
+  enqueue(client, outgoing_, copy, 0);
 }
 
 void EventDelivery::check(Instant now) {

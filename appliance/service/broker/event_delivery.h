@@ -68,6 +68,7 @@ class EventDelivery {
   bool was_sent_kept(const Client& client, const session::Message& message) const;
   std::deque<ParkedMessage> claim_kept(Client& client, const std::vector<std::string>& filters);
   void append_deletions(std::deque<ParkedMessage>& kept);
+  void repeat_local_value(Client& client, const session::Copy& copy);
   void stall(Client& client);
   void enqueue(Client& client, session::Outgoing& message, const session::Copy& copy, uint64_t record);
 

@@ -73,6 +73,17 @@ Fanout Router::route(session::Outgoing& message, const Client* publisher, const 
   return out;
 }
 
+/// A client on another worker replaces the value while this message is still on its way to a subscriber. The new value
+/// can get there first, and the subscriber would end with the old one.
+void Router::repeat_if_overtaken(const session::MessagePtr& message) {
+  if (context_.mail.workers() == 1) return;
+  context_.mail.when_handled([this, message] {
+    const session::MessagePtr present = retained_.of_topic(message->topic).find_state(message->topic);
+    if (present && session::is_own(*present) && present->stamp > message->stamp)
+      retained_.repeat(message->topic, [this](const session::MessagePtr& copy) { route(copy, nullptr); }, [] {});
+  });
+}
+
 void Router::send_to_hub(session::Outgoing& message, ClusterPublish publish, Fanout& fanout) {
   HubLink& hub = *context_.hub;
   const session::MessageView& view = message.view();

@@ -55,6 +55,9 @@ class Router {
   void on(const HubMessage& m);
   void on(DeliveryPtr delivery);
 
+  /// Call after route() for a retained message of another site.
+  void repeat_if_overtaken(const session::MessagePtr& message);
+
   bool has_subscriber(ByteView topic);
   /// Returns whether a durable session would store a message of this topic with QoS 1 or 2.
   bool reaches_durable(ByteView topic, const Client* publisher);

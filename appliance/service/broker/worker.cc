@@ -139,7 +139,10 @@ void Worker::publish_event(const session::MessagePtr& message, Duration age, Eve
     const bool kept = links.keep(stamped, kind, completion);
     if (!route(stamped) && kind != EventKind::local && !kept) links.end_without_subscriber(*stamped);
   }
-  if (arrival == Arrival::newer) return completion->release();
+  if (arrival == Arrival::newer) {
+    if (stamped->stamp && !session::is_own(*stamped)) router_.repeat_if_overtaken(stamped);
+    return completion->release();
+  }
   // The message has lost against the present value of its topic. A subscriber that shows the last message would keep
   // showing the old state, so it gets that value again.
   retained_.repeat(message->topic, route, [completion] { completion->release(); });
