@@ -31,6 +31,7 @@ TEST(Mirrors, seeds_that_once_failed) {
   constexpr uint64_t kSeeds[] = {
       83000341,  // a local value overtakes older ones that wait for a slow subscriber
       83001803,  // a local value overtakes an older one on its way to another worker
+      85001819,  // the values that a restored shop has forgotten still wait at its relay
   };
   std::map<std::string, uint64_t> totals;
   for (const uint64_t seed : kSeeds)

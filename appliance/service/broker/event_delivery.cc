@@ -9,6 +9,7 @@
 #include "core/session/gateway_session.h"
 #include "service/broker/client_connection.h"
 #include "service/broker/connections.h"
+#include "service/broker/gateway_client.h"
 
 namespace ph::broker {
 namespace {
@@ -68,8 +69,12 @@ void EventDelivery::check_crowded(Instant now) {
 void EventDelivery::deliver(Client& client, session::Outgoing& message, const session::Copy& copy,
                             const PublishCompletionPtr& completion, uint64_t record) {
   if (session::is_echo(message.share()->origin.gateway,
-                       {client.session->client_id(), client.session->owner().mountpoint}))
+                       {client.session->client_id(), client.session->owner().mountpoint})) {
+    if (message.share()->stamp && client.connection)
+      if (auto* const gateway = dynamic_cast<GatewayClient*>(client.connection->taker))
+        gateway->note_echo(*message.share());
     return;
+  }
   // The session refuses this message. If it waited for room there first, a slow gateway would delay the responses of
   // all others.
   if (message.ungranted() && session::is_gateway_session(client.session->owner()))

@@ -267,6 +267,11 @@ void GatewayClient::missed(ByteView topic) {
   differences_->note_missed(topic);
 }
 
+/// The gateway was restored while this value waited at a relay, so the comparison of its channel did not find it.
+void GatewayClient::note_echo(const session::Message& message) {
+  if (link::RetainedRuns{request_.open.runs}.has_forgotten(message.stamp)) missed(message.topic);
+}
+
 link::Command GatewayClient::command_of(const session::Message& message, const session::Copy& copy,
                                         Duration life) const {
   // A message that has lost here has kept only its stamp. The gateway needs that, or its subscribers would end with it.

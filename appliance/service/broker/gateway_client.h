@@ -21,7 +21,7 @@ namespace ph::broker {
 
 class CommandReporter;
 
-class GatewayClient final : public port::Connection, private session::MessageTaker {
+class GatewayClient final : public port::Connection, public session::MessageTaker {
  public:
   /// Points to the client while it is open. Only the worker's thread reads it.
   using Slot = std::shared_ptr<GatewayClient*>;
@@ -36,6 +36,8 @@ class GatewayClient final : public port::Connection, private session::MessageTak
   /// `expiry`: of the gateway's commands without their own.
   static Duration life_of(Worker& worker, const session::Message& message, bool retain, Duration expiry);
   static session::SessionDrop cause_of_expiry(const session::Message& message);
+  /// Call for a retained message of this gateway, which does not return to it as a command.
+  void note_echo(const session::Message& message);
 
   // port::Connection
   void send(Slice bytes) override { send_copy(bytes.view()); }
