@@ -7,6 +7,7 @@
 
 #include "cli/cli.h"
 #include "cli/node.h"
+#include "codec/json/read.h"
 
 namespace ph::cli {
 
@@ -39,6 +40,13 @@ inline int print_change(const NodeOptions& node, http::Request request, const st
   int code = kDone;
   const auto answer = ask_node(node, std::move(request), code);
   return answer ? print_done(node, *answer, done) : code;
+}
+
+/// Prints the result of a command that may be a repetition. With --json, the member `changed` tells.
+inline int print_outcome(const NodeOptions& node, std::string_view document, bool changed, const std::string& text) {
+  boost::json::object all = parse_object_or_empty(document);
+  all["changed"] = changed;
+  return print_done(node, boost::json::serialize(all), text);
 }
 
 }  // namespace ph::cli

@@ -23,6 +23,7 @@
 #include "io/tls/fleet_keys.h"
 #include "io/tls/pki.h"
 #include "io/tls/pki_files.h"
+#include "io/tls/pki_reissue.h"
 #include "io/tls/pki_revocation.h"
 #include "service/admin/text_table.h"
 
@@ -33,7 +34,7 @@ struct PkiOptions {
   std::string directory, name, file = "-", role = "node", config, life;
   std::vector<std::string> dns, ip;
   io::PkiRevocation revocation;
-  bool renew = false, replace_authorities = false, json = false;
+  bool renew = false, replace = false, replace_authorities = false, json = false;
 
   port::CertificateRole certificate_role() const {
     return role == "client" ? port::CertificateRole::client : port::CertificateRole::node;
@@ -53,10 +54,11 @@ Result<std::chrono::seconds> certificate_life(const PkiOptions& o) {
 }
 
 /// Prints the paths of a new certificate and its key.
-int print_files(const PkiOptions& o, const io::PkiIssued& made, std::string_view certificate, std::string_view key) {
+int print_files(const PkiOptions& o, const io::PkiIssued& made, std::string_view certificate, std::string_view key,
+                bool changed = true) {
   if (o.json)
-    print_json(
-        boost::json::serialize(boost::json::object{{"certificate", made.certificate_file}, {"key", made.key_file}}));
+    print_json(boost::json::serialize(
+        boost::json::object{{"certificate", made.certificate_file}, {"key", made.key_file}, {"changed", changed}}));
   else
     fmt::print("{}: {}\n{}: {}\n", certificate, made.certificate_file, key, made.key_file);
   return kDone;
@@ -72,8 +74,12 @@ int issue(const PkiOptions& o) {
   const auto life = certificate_life(o);
   if (!life) return report_error(kInvalid, life.error());
   const WallTime now = io::wall_now();
+  const io::PkiRequest request{o.name, o.dns, o.ip, o.certificate_role()};
+  if (const auto earlier = o.replace ? std::nullopt : io::pki_find_issued(o.directory, request, now))
+    return print_files(o, *earlier, "existing certificate", "key", false);
+  const io::PkiValidity validity{now - io::kClockTolerance, now + *life};
   auto made =
-      io::pki_issue(o.directory, {o.name, o.dns, o.ip, o.certificate_role()}, {now - io::kClockTolerance, now + *life});
+      o.replace ? io::pki_replace(o.directory, request, validity) : io::pki_issue(o.directory, request, validity);
   if (!made) return report_error(kFailed, made.error());
   return print_files(o, *made, "certificate", "key");
 }
@@ -266,6 +272,7 @@ void add_authority_verbs(CLI::App& pki, const std::shared_ptr<PkiOptions>& o, in
   add_terms(*sub);
   sub->add_option("--dns", o->dns, "a DNS name by which peers reach the node; may be repeated");
   sub->add_option("--ip", o->ip, "an address by which peers reach the node; may be repeated");
+  sub->add_flag("--replace", o->replace, "issue a new key although NAME has one; the old certificate stays valid");
   sub->add_flag("--json", o->json, "print JSON");
   sub->callback([o, &code] { code = issue(*o); });
 

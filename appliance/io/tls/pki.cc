@@ -97,7 +97,7 @@ Result<PkiIssued> store(const std::string& directory, const std::string& name, m
   struct stat found{};
   if (::lstat(issued.certificate_file.c_str(), &found) == 0)
     return fail(pki_errors::exists,
-                issued.certificate_file + " is there already; for a new one, move it and its key away", EEXIST);
+                issued.certificate_file + " is there already; `pki issue --replace` makes a new one", EEXIST);
   std::array<unsigned char, kPkiPemMax> pem{};
   if (int code = mbedtls_pk_write_key_pem(key, pem.data(), pem.size())) return pki_failed("key", code);
   auto written = write_new(issued.key_file, reinterpret_cast<const char*>(pem.data()), 0600);
