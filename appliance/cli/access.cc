@@ -11,6 +11,7 @@
 #include <memory>
 #include <set>
 
+#include "base/base64.h"
 #include "base/printable.h"
 #include "base/saved_text.h"
 #include "cli/cli.h"
@@ -113,21 +114,44 @@ std::optional<std::string> password_of(const AccessOptions& o) {
   return password;
 }
 
-std::optional<security::User> user_of(const AccessOptions& o) {
-  const auto password = password_of(o);
-  if (!password) return std::nullopt;
-  if (const auto prepared = security::saslprep(*password); !prepared)
+security::User user_with(const AccessOptions& o, const std::string& password) {
+  if (const auto prepared = security::saslprep(password); !prepared)
     fmt::print(stderr, "note: SCRAM has no form for this password, {}; all other ways to log in take it\n",
                prepared.error().detail);
-  return broker::make_user(io::MbedCrypto(), *password, o.iterations, o.superuser.value_or(false));
+  return broker::make_user(io::MbedCrypto(), password, o.iterations, o.superuser.value_or(false));
 }
 
-int put_user(const AccessOptions& o, bool fresh) {
+std::optional<security::User> user_of(const AccessOptions& o) {
+  return password_of(o).transform([&o](const std::string& password) { return user_with(o, password); });
+}
+
+int add_user(const AccessOptions& o) {
+  if (!security::username_valid(o.name)) return report_error(kInvalid, {kBadInput, kUserNameRule});
+  const auto password = password_of(o);
+  if (!password) return kInvalid;
+  security::User user = user_with(o, *password);
+  const auto request = [&] {
+    return http::Request{"POST", std::string(admin::kUsersPath), admin::user_json(o.name, user)};
+  };
+  const auto first = try_node(o, request());
+  if (first && first->status == 201) return print_outcome(o, first->body, true, "added " + o.name);
+  const bool exists = first && first->status == 409;
+  if (exists) {
+    user.hash.salt = security::base64_decode(text_field(parse_object_or_empty(first->body), "salt")).value_or("");
+    if (user.hash.salt.empty()) user = user_with(o, *password);
+    user.hash.digest = broker::password_digest(io::MbedCrypto(), user.hash, *password);
+  }
+  int code = kDone;  // this request reports each error
+  const auto answer = ask_node(o, request(), code);
+  return answer ? print_outcome(o, *answer, !exists, exists ? o.name + " has this password already" : "added " + o.name)
+                : code;
+}
+
+int change_password(const AccessOptions& o) {
   if (!security::username_valid(o.name)) return report_error(kInvalid, {kBadInput, kUserNameRule});
   const auto user = user_of(o);
   if (!user) return kInvalid;
   const std::string base(admin::kUsersPath);
-  if (fresh) return change(o, "POST", base, admin::user_json(o.name, *user), "added " + o.name);
   boost::json::object body = parse_object_or_empty(admin::user_json(o.name, *user));
   if (!o.superuser.has_value()) body.erase("is_superuser");
   return change(o, "PUT", base + "/" + http::percent_encode(o.name), admin::json_text(body), "changed " + o.name);
@@ -246,9 +270,9 @@ void add_users(CLI::App& app, const SharedOptions& o, int& code) {
   users->require_subcommand(1);
   verb(*users, o, "list", "list all users, also those of the configuration", code,
        [](const AccessOptions& x) { return list(x, admin::kUsersPath, admin::users_text); });
-  auto* add = verb(*users, o, "add", "add a user", code, [](const AccessOptions& x) { return put_user(x, true); });
-  auto* passwd = verb(*users, o, "passwd", "change the password of a user; its clients are disconnected", code,
-                      [](const AccessOptions& x) { return put_user(x, false); });
+  auto* add = verb(*users, o, "add", "add a user", code, add_user);
+  auto* passwd =
+      verb(*users, o, "passwd", "change the password of a user; its clients are disconnected", code, change_password);
   for (CLI::App* sub : {add, passwd}) {
     sub->add_option("NAME", o->name, "user name")->required();
     with_password(sub, o);

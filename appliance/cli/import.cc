@@ -10,6 +10,7 @@
 #include "base/counted.h"
 #include "base/printable.h"
 #include "cli/cli.h"
+#include "cli/node_verb.h"
 #include "codec/json/read.h"
 #include "core/migrate/mosquitto_access.h"
 #include "core/security/user_file.h"
@@ -130,6 +131,20 @@ int store_users(const NodeOptions& options, std::vector<security::ImportedUser> 
   return kDone;
 }
 
+/// Returns the row of a rule that was added before, in the list of the API.
+std::optional<std::string> stored_rule(std::string_view list, const security::Rule& rule) {
+  const auto terms = [](boost::json::object row) {
+    for (const char* key : {"id", "origin"}) row.erase(key);
+    return row;
+  };
+  const boost::json::object wanted = terms(parse_object_or_empty(admin::rule_json(rule)));
+  std::optional<std::string> out;
+  for_each_object(parse_object_or_empty(list), "data", [&](const boost::json::object& row) {
+    if (!out && text_field(row, "origin") == "api" && terms(row) == wanted) out = boost::json::serialize(row);
+  });
+  return out;
+}
+
 }  // namespace
 
 int import_users(const NodeOptions& options, const std::string& file) {
@@ -183,12 +198,12 @@ int generate_users(const NodeOptions& options, const std::vector<std::string>& n
 /// The node refuses a deny rule without any effect. One that earlier rules overlap in part gets a warning.
 int append_rule(const NodeOptions& options, const security::Rule& rule) {
   int code = kDone;
-  std::optional<std::string> overruled;
-  if (rule.permission == security::Permission::deny) {
-    const auto before = ask_node(options, {.target = std::string(admin::kRulesPath)}, code);
-    if (!before) return code;
-    overruled = overruled_topic(*before, {rule});
-  }
+  const auto before = ask_node(options, {.target = std::string(admin::kRulesPath)}, code);
+  if (!before) return code;
+  if (const auto same = stored_rule(*before, rule))
+    return print_outcome(options, *same, false, "that is rule " + admin::new_rule_id(*same) + " already");
+  const auto overruled =
+      rule.permission == security::Permission::deny ? overruled_topic(*before, {rule}) : std::nullopt;
   const auto answer = ask_node(options, {"POST", std::string(admin::kRulesPath), admin::rule_json(rule)}, code);
   if (!answer) return code;
   if (overruled)
@@ -196,7 +211,7 @@ int append_rule(const NodeOptions& options, const security::Rule& rule) {
                "posthouse: warning: an earlier rule still allows topics of `deny {}`, and the first match decides; "
                "see `posthouse acl list`\n",
                printable(*overruled));
-  return print_done(options, *answer, "added rule " + admin::new_rule_id(*answer));
+  return print_outcome(options, *answer, true, "added rule " + admin::new_rule_id(*answer));
 }
 
 /// Adds the rules one after the other, because a cluster limits the size of a change, and takes them back if one is

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <boost/json.hpp>
 
+#include "base/base64.h"
 #include "codec/json/read.h"
 #include "core/security/lint.h"
 #include "core/security/user_file.h"
@@ -47,6 +48,17 @@ constexpr Column<ShownUser> kUserColumns[] = {
     {"scram", "boolean", "Whether the user can log in by SCRAM.", PH_VALUE(row.of.scram.has_value())},
     {"origin", "config|api", R"("config" or "api".)", PH_VALUE(row.origin)},
 };
+
+/// The node never sees the password of `users add`. So it names the salt, with which a repeated command arrives at the
+/// same hash.
+void answer_existing_user(const http::ExchangePtr& exchange, const ShownUser& present, const User& wanted) {
+  if (present.of.hash == wanted.hash && present.of.superuser == wanted.superuser)
+    return exchange->respond(200, row_text(kUserColumns, present));
+  json::object refusal =
+      parse_object_or_empty(error_json("ALREADY_EXISTS", "user " + std::string(present.name) + " already exists"));
+  refusal["salt"] = security::base64_encode(present.of.hash.salt);
+  exchange->respond(409, json_text(refusal));
+}
 
 json::object sent(std::string_view name, const User& user) {
   json::object out{{"user_id", name}, {"password_hash", user.hash.to_string()}, {"is_superuser", user.superuser}};
@@ -209,7 +221,7 @@ void AccessApi::add_user_routes(http::Router& router) {
               users,
               Role::administrator,
               [this](const ExchangePtr& e) { add_user(e); },
-              {.summary = "Adds a user.", .body = body, .response = row}});
+              {.summary = "Adds a user. Answers 200 if it exists with the same hash.", .body = body, .response = row}});
   router.add({"POST",
               std::string(kImportPath),
               Role::administrator,
@@ -320,6 +332,8 @@ void AccessApi::read_user_of(const http::ExchangePtr& exchange, std::function<vo
 void AccessApi::add_user(const http::ExchangePtr& exchange) {
   read_user_of(exchange, [this, exchange](const std::string& name, const User& user) {
     std::string made = row_text(kUserColumns, {name, user, "api"});
+    if (const auto present = store_.users().find(name); present != store_.users().end())
+      return answer_existing_user(exchange, {name, present->second, "api"}, user);
     store_.add_user(name, user, respond_to_change(exchange, 201, std::move(made)));
   });
 }

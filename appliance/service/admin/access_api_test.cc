@@ -58,7 +58,8 @@ TEST_F(AccessApiTest, every_beginning_of_a_path_gets_a_response) {
 
 TEST_F(AccessApiTest, users_live_through_their_verbs) {
   EXPECT_EQ(ask("POST", users(), user("a b")).substr(0, 3), "201");
-  EXPECT_EQ(ask("POST", users(), user("a b")).substr(0, 3), "409");
+  EXPECT_EQ(ask("POST", users(), user("a b")).substr(0, 3), "200");
+  EXPECT_EQ(ask("POST", users(), user("a b").replace(0, 1, R"({"is_superuser":true,)")).substr(0, 3), "409");
   EXPECT_EQ(ask("PUT", users("/a%20b"), user("")).substr(0, 3), "200");
   EXPECT_EQ(ask("PUT", users("/nobody"), user("")).substr(0, 3), "404");
   const std::string list = ask("GET", users());
