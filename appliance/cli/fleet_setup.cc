@@ -7,8 +7,10 @@
 #include "cli/config.h"
 #include "cli/helper.h"
 #include "cli/node_verb.h"
+#include "cli/verbs.h"
 #include "codec/json/read.h"
 #include "codec/tar/tar.h"
+#include "core/settings/address.h"
 #include "host/archive/output_file.h"
 #include "host/inventory/inventory.h"
 #include "io/clock.h"
@@ -61,6 +63,31 @@ std::optional<boost::json::object> configuration_in_use(const SetupOptions& o, i
   return std::nullopt;
 }
 
+/// Returns true if an earlier command with these options has made the node a manager.
+bool is_set_up(const SetupOptions& o, const std::string& configuration) {
+  if (!host::manages(configuration, o.names, o.addresses)) return false;
+  const host::HelperAnswer own = perform_for(o.config, add_pki_actions, "pki.show", {}, -1);
+  const auto* const names = own.document.if_contains("names");
+  return std::ranges::all_of(o.addresses, [&](const std::string& address) {
+    const auto parsed = settings::parse_host_port(address, false);
+    return parsed && (parsed->host == text_field(own.document, "name") ||
+                      (names && names->is_array() &&
+                       std::ranges::count(names->get_array(), boost::json::value(parsed->host)) > 0));
+  });
+}
+
+/// The node has no copy of the operator's keys, so a pipe gets an archive without files.
+int print_repeated_setup(const SetupOptions& o, const std::string& node) {
+  const std::string text =
+      node + " manages the gateways " + o.names + " already; keep the directory of the first setup";
+  if (o.directory != "-")
+    return print_outcome(o, admin::json_text(boost::json::object{{"directory", o.directory}, {"node", node}}), false,
+                         text);
+  fmt::print(stderr, "{}\n", text);
+  const auto written = hand_out({}, o.directory, {});
+  return written ? kDone : report_error(kFailed, written.error());
+}
+
 int set_up_manager(const SetupOptions& o) {
   const bool piped = o.directory == "-";
   if (piped && (o.json || is_terminal()))
@@ -70,6 +97,7 @@ int set_up_manager(const SetupOptions& o) {
   const auto senders = used ? setup_document(o, std::string(fleet::kGatewaysPath) + "?limit=1", code) : std::nullopt;
   if (!senders) return code;
   const std::string node = text_field(*used, "node");
+  if (is_set_up(o, text_field(*used, "text"))) return print_repeated_setup(o, node);
   const auto setup =
       host::plan_manager({.configuration = text_field(*used, "text"),
                           .directory = host::config_directory(o.config.empty() ? default_config() : o.config),
@@ -88,7 +116,8 @@ int set_up_manager(const SetupOptions& o) {
     applied.text += "\nIf the node has taken the change back, remove " + folder + " before another attempt.";
     return print(applied, o.json);
   }
-  if (o.json) return print_json(admin::json_text(boost::json::object{{"directory", folder}, {"node", node}})), kDone;
+  if (o.json)
+    return print_outcome(o, admin::json_text(boost::json::object{{"directory", folder}, {"node", node}}), true, {});
   fmt::print(piped ? stderr : stdout,
              "{0} manages the gateways {1}. Keep {2} secret and off the node, and store its spare.key offline.\n"
              "On each other node of a cluster: posthouse fleet configure < {2}/manager.toml\n"

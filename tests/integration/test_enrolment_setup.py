@@ -1,6 +1,7 @@
 """From a running node to a manager with its first gateway."""
 import io
 import json
+import re
 import subprocess
 import tarfile
 import tomllib
@@ -8,6 +9,7 @@ import tomllib
 from harness import fleet, managed, readers, toml_text, writers
 from harness.fleet_verbs import must, run
 from harness.pki import Pki
+from harness.recipes import DOCS, Recipe
 from harness.waiting import wait_until
 import pytest
 
@@ -60,14 +62,35 @@ def test_three_commands_enrol_the_first_gateway(net, before):
         assert "open" in run(gateway, "subscribe", "commands/door", "--count", "1").stdout
     else:
         assert line == b"first" and "keeps its routes" in done.stderr
-        assert "subscribe" not in (net.folder / "fleet-fra/gateway.toml").read_text() + seed
+        assert "upstream.subscribe" not in (net.folder / "fleet-fra/gateway.toml").read_text() + seed
     keys = list((net.folder / "fleet-fra").rglob("*.key"))
     assert {key.name for key in keys} == {"plan.key", "spare.key", *([] if tls else ["ca.key"])}
     on_node = b"".join(file.read_bytes() for file in node.folder.rglob("*") if file.is_file() and node.data not in file.parents)
     assert all(key.stat().st_mode & 0o077 == 0 and key.read_bytes() not in on_node for key in keys)
     assert tls or "fra " in node.command("pki", "list", str(net.folder / "fleet-fra/authority")).stdout
     again = set_up(node, address)
-    assert (again.returncode, again.stdout) == (2, "") and "already" in again.stderr
+    assert (again.returncode, again.stdout.strip("\0")) == (0, "") and "already" in again.stderr
+    other = set_up(node, "elsewhere.example:3706")
+    assert (other.returncode, other.stdout) == (2, "") and "already" in other.stderr
+
+
+def test_each_snippet_of_the_manual_can_be_appended_to_each_generated_file(net):
+    """Unless it has a table that the file has too. docs/configuration.md says to edit that one."""
+    node, address = net.node("fra", listener=True).start(), f"127.0.0.1:{net.ports.take()}"
+    subprocess.run(["tar", "-x"], input=set_up(node, address).stdout, text=True, cwd=net.folder, check=True)
+    subprocess.run([node.program, "fleet", "invite", "sin", "--fleet", net.folder / "fleet-fra", "--datacenter",
+                    "sin.example:3706", "--address", address], capture_output=True, check=True)
+    template = (net.folder / "fleet-fra/gateway.toml").read_text()
+    invitation = must(node, "fleet", "invite", "shop-1", "--address", address)["configuration"]
+    snippets = [block for page in DOCS.glob("*.md") for block in Recipe(None, page.name).toml]
+    assert snippets
+    for generated in template, invitation, node.config_path.read_text():
+        tables = set(re.findall(r"^\[[\w.]+\]", generated, re.M))
+        for snippet in snippets:
+            if not tables & set(re.findall(r"^\[[\w.]+\]", snippet, re.M)):
+                tomllib.loads(generated + "\n" + snippet)
+    upstreams = tomllib.loads(template + '[[upstream.subscribe]]\nfilter = "prices/#"\n')["upstream"]
+    assert [one["name"] for one in upstreams if {"filter": "prices/#"} in one.get("subscribe", [])] == ["datacenter"]
 
 
 def test_the_spare_key_signs_plans(shops):

@@ -30,10 +30,47 @@ bool grants_commands(const std::vector<std::string>& filters) {
 }
 
 std::string command_subscriptions() {
-  std::string out = "subscribe = [\n";
+  std::string out;
   for (const auto& [filter, strip] : command_filters())
-    out += "  { filter = \"" + filter + (strip.empty() ? "" : "\", strip = \"" + strip) + "\" },\n";
-  return out + "]\n";
+    out += "\n[[upstream.subscribe]]\nfilter = \"" + filter + (strip.empty() ? "" : "\"\nstrip = \"" + strip) + "\"\n";
+  return out;
+}
+
+std::string device_rules() {
+  return R"(# The first matching rule decides. Only the datacenter publishes commands.
+[[broker.acl]]
+permission = "deny"
+action = "publish"
+topics = ["commands/#", "spBv1.0/+/NCMD/#", "spBv1.0/+/DCMD/#", "spBv1.0/STATE/#"]
+
+# Programs on the gateway may use all other topics.
+[[broker.acl]]
+permission = "allow"
+action = "all"
+ipaddress = "127.0.0.1"
+
+[[broker.acl]]
+permission = "allow"
+action = "all"
+ipaddress = "::1"
+
+# A device has the topics below its name, for which %u stands. With Sparkplug, that is the id of its edge node.
+[[broker.acl]]
+permission = "allow"
+action = "all"
+topics = ["alarms/%u/#", "responses/%u/#", "sensors/%u/#", "commands/%u/#", "spBv1.0/+/+/%u/#"]
+
+[[broker.acl]]
+permission = "deny"
+action = "publish"
+topics = [)" +
+         std::string(kMessageTopics) + R"(, "spBv1.0/#"]
+
+[[broker.acl]]
+permission = "deny"
+action = "subscribe"
+topics = ["commands/#", "spBv1.0/+/NCMD/#", "spBv1.0/+/DCMD/#"]
+)";
 }
 
 std::string gateway_routes() {

@@ -12,13 +12,18 @@ inline constexpr const char* kManagerUpstream = "datacenter";
 
 /// The listener of the package, for programs on the same machine.
 inline constexpr const char* kLocalListener = "[[listener]]\nname = \"local\"\nbind = \"127.0.0.1:1883\"\n";
+inline constexpr const char* kLocalAddress = "127.0.0.1:1883";
+/// agent.dir of an invitation.
+inline constexpr const char* kInvitedSourceDir = "/var/spool/posthouse";
 
 /// Returns true if the filters of receiver.peer.commands include all that command_subscriptions() asks for.
 bool grants_commands(const std::vector<std::string>& filters);
-/// Returns the key `subscribe` for the upstream of a gateway.
+/// Returns the tables [[upstream.subscribe]] of a gateway.
 std::string command_subscriptions();
 /// Returns the routes of a gateway for MQTT messages and for lines.
 std::string gateway_routes();
+/// Returns the access rules of a gateway, which bind the topics of these routes and of commands to a device's name.
+std::string device_rules();
 
 /// Returns the table [[receiver.peer]] for the gateways whose names match the mask.
 std::string gateway_grant(const std::string& names, bool commands);

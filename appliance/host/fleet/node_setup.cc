@@ -7,12 +7,14 @@
 #include <cstdlib>
 #include <filesystem>
 
+#include "base/base64.h"
 #include "core/fleet/first_tables.h"
 #include "core/settings/address.h"
 #include "core/settings/at.h"
 #include "core/settings/key.h"
 #include "core/settings/tree.h"
 #include "io/clock.h"
+#include "io/fleet_issuer.h"
 #include "io/text_file.h"
 #include "io/tls/fleet_keys.h"
 
@@ -142,6 +144,19 @@ Result<std::string> with_fleet_tables(const std::string& configuration, const st
   settings::Value root = settings::read_tree(configuration);
   merge_tables(root, added);
   return settings::write_tree(std::move(root));
+}
+
+bool manages(const std::string& configuration, const std::string& names, const std::vector<std::string>& addresses) {
+  const settings::Value root = settings::read_tree(configuration);
+  const settings::At own = settings::At{&root}.inner("fleet");
+  const settings::Value *const issuers = own.value("issuers"), *const link =
+                                                                   settings::At{&root}.inner("receiver").value("link");
+  if (!own.has("manager") || !issuers || !link) return false;
+  const auto port_of = [](const std::string& text) { return text.substr(text.rfind(':') + 1); };
+  return port_of(link->text) == port_of(addresses.front()) &&
+         std::ranges::any_of(issuers->items, [&](const settings::Value& issuer) {
+           return io::issuer_names(security::base64_decode(issuer.text).value_or("")) == names;
+         });
 }
 
 Result<ManagerSetup> plan_manager(const SetupRequest& request) {

@@ -45,5 +45,7 @@ struct ManagerSetup {
 };
 /// Adds what the node lacks: an authority and a certificate, a receiver, routes with their grant, and a watch.
 Result<ManagerSetup> plan_manager(const SetupRequest& request);
+/// Returns true if the configuration is that of a manager of these gateways, at the port of the first address.
+bool manages(const std::string& configuration, const std::string& names, const std::vector<std::string>& addresses);
 
 }  // namespace ph::host

@@ -63,6 +63,7 @@ tls_profile = "strict"
 client_certificate = "required"
 certificate_as = "username"
 
+{rules}
 [[upstream]]
 name = "datacenter"
 addresses = ["${{value.address}}"]
@@ -85,9 +86,10 @@ Result<FleetFiles> new_fleet_files(const std::string& names, bool commands) {
                        base64_encode(issuer.private_key), base64_encode(public_spare));
   };
   PH_ASSIGN(const io::CertificateFacts of_issuer, io::certificate_facts(issuer.certificate));
-  const std::string gateway = fmt::format(fmt::runtime(kExampleTemplate), fmt::arg("listener", fleet::kLocalListener),
-                                          fmt::arg("subscriptions", commands ? fleet::command_subscriptions() : ""),
-                                          fmt::arg("routes", fleet::gateway_routes()));
+  const std::string gateway =
+      fmt::format(fmt::runtime(kExampleTemplate), fmt::arg("listener", fleet::kLocalListener),
+                  fmt::arg("subscriptions", commands ? fleet::command_subscriptions() : ""),
+                  fmt::arg("routes", fleet::gateway_routes()), fmt::arg("rules", fleet::device_rules()));
   return FleetFiles{{"plan.key", pem, 0600},
                     {"spare.key", spare_pem, 0600},
                     {"manager.toml", filled(kManagerTables), 0600},

@@ -157,8 +157,10 @@ Result<> add_datacenter_to_template(const DatacenterRequest& request) {
   };
   if (has_row(settings::read_tree(text), "upstream", is_named)) return {};
   text = with_target(text, request.name);
-  text += fmt::format("\n[[upstream]]\nname = {}\naddresses = [{}]\n", settings::in_quotes(request.name),
-                      settings::in_quotes(request.address));
+  // An appended [[upstream.subscribe]] belongs to the last upstream, which must remain the one with the commands.
+  text.insert(std::min(text.find("\n[[upstream]]"), text.size()),
+              fmt::format("\n[[upstream]]\nname = {}\naddresses = [{}]\n", settings::in_quotes(request.name),
+                          settings::in_quotes(request.address)));
   settings::Diagnostics diagnostics;
   const settings::Value changed = settings::read_document(text, diagnostics);
   const auto is_missed = [&](const settings::Value& route) {
