@@ -17,11 +17,11 @@ class RollbackFilter {
   RollbackFilter(std::string_view earlier, std::string_view present)
       : text_(earlier), earlier_(read_tree(earlier)), present_(read_tree(present)) {}
 
-  void revocations() {
-    revocation_list(part(earlier_, {"tls"}), part(present_, {"tls"}), "tls");
+  void revocations(const RevokesMore& more = {}) {
+    revocation_list(part(earlier_, {"tls"}), part(present_, {"tls"}), "tls", more);
     for (Value& row : part(earlier_, {"listener"}).items) {
       if (const Value* now = present_server("listener", row); now && asks_for_certificate(row))
-        revocation_list(row, *now, "listener " + text_at(row, "bind"));
+        revocation_list(row, *now, "listener " + text_at(row, "bind"), more);
     }
   }
 
@@ -149,9 +149,9 @@ class RollbackFilter {
     if (table.find(key) && now.find(key) && text_at(table, key) != text_at(now, key))
       set(table, key, now.find(key)->value, label);
   }
-  void revocation_list(Value& table, const Value& now, const std::string& label) {
+  void revocation_list(Value& table, const Value& now, const std::string& label, const RevokesMore& more) {
     if (!table.entries.empty() && now.find("crl") && text_at(table, "ca") == text_at(now, "ca") &&
-        text_at(table, "crl") != text_at(now, "crl"))
+        text_at(table, "crl") != text_at(now, "crl") && (!more || more(text_at(table, "crl"), text_at(now, "crl"))))
       set(table, "crl", now.find("crl")->value, label);
   }
   void rows(Value& all, const Value& present, const char* name_key, const char* secret_key, const std::string& table) {
@@ -192,9 +192,9 @@ void erase_string_item(std::string& text, const Value& item) {
 
 }  // namespace
 
-CorrectedText keep_revocations(std::string_view earlier, std::string_view present) {
+CorrectedText keep_revocations(std::string_view earlier, std::string_view present, const RevokesMore& more) {
   RollbackFilter filter(earlier, present);
-  filter.revocations();
+  filter.revocations(more);
   return filter.result();
 }
 

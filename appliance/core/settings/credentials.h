@@ -15,8 +15,12 @@ struct CorrectedText {
   std::vector<std::string> kept;  // the settings that do not return, for the operator; without secrets
 };
 
-/// Returns `earlier` with the revocation lists that `present` has for the same authorities.
-CorrectedText keep_revocations(std::string_view earlier, std::string_view present);
+/// Tells by the paths of two revocation lists whether the present one revokes more. The earlier path may be empty.
+using RevokesMore = std::function<bool(const std::string& earlier, const std::string& present)>;
+
+/// Returns `earlier` with the revocation lists that `present` has for the same authorities. By default, each of those
+/// counts as the later one.
+CorrectedText keep_revocations(std::string_view earlier, std::string_view present, const RevokesMore& more = {});
 
 /// Like keep_revocations(). In addition, a credential is valid in the result only if it is valid in `present`.
 CorrectedText keep_removals(std::string_view earlier, std::string_view present);
