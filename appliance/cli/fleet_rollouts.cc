@@ -12,6 +12,7 @@
 #include "cli/node_verb.h"
 #include "cli/verbs.h"
 #include "codec/json/read.h"
+#include "core/settings/units.h"
 #include "core/settings/unsafe.h"
 #include "host/fleet/agent.h"
 #include "host/fleet/operator_directory.h"
@@ -21,6 +22,7 @@
 #include "host/revisions/node_service.h"
 #include "host/update/install.h"
 #include "host/update/source.h"
+#include "io/clock.h"
 #include "io/text_file.h"
 #include "io/tls/fleet_keys.h"
 #include "service/admin/alarms.h"
@@ -28,6 +30,7 @@
 #include "service/fleet/api.h"
 #include "service/fleet/api_parts.h"
 #include "service/fleet/rollout_api.h"
+#include "service/fleet/rollout_changes.h"
 #include "service/fleet/text.h"
 
 namespace ph::cli {
@@ -39,7 +42,8 @@ constexpr const char* kSignedByHelp = "public key that has signed the last good 
 struct RolloutOptions : NodeOptions {
   host::SignOptions sign;
   std::string file = "-", group;
-  bool rollback = false, only_print = false, force = false, dry_run = false;
+  std::string timeout = "24h";
+  bool rollback = false, only_print = false, force = false, dry_run = false, wait = false;
 };
 
 std::string rollout_path(const RolloutOptions& o) {
@@ -117,6 +121,8 @@ std::string print_warnings(std::string_view preview, bool force) {
       for (const boost::json::value& one : all->get_array())
         if (one.is_string())
           print_error_lines("warning: group " + text_field(group, "group") + ": " + std::string(one.get_string()));
+    if (const auto* const same = group.if_contains("unchanged"); same && *same == true)
+      print_error_lines("group " + text_field(group, "group") + ": unchanged, so its rollout stays as it is");
     if (refusal.empty() && !force) refusal = text_field(group, "refusal");
     if (refusal.empty()) refusal = text_field(group, "lost_name");
   });
@@ -231,6 +237,27 @@ int print_unsafe_alarms(const RolloutOptions& o, bool of_gateways) {
   return kDone;
 }
 
+/// Waits until no rollout of the options has anything left to do. Returns kDone if they have succeeded.
+int await_rollouts(const RolloutOptions& o) {
+  const auto timeout = settings::parse_duration(o.timeout);
+  if (!timeout) return report_error(kInvalid, {"cli.bad_input", "--timeout: " + timeout.error()});
+  for (const Instant end = io::steady_now() + *timeout;; ::poll(nullptr, 0, 1000)) {
+    int code = kDone;
+    const auto answer = ask_node(o, {.target = list_target(fleet::kRolloutsPath, {}, fleet::kGroupsMax)}, code);
+    if (!answer) return code;
+    bool busy = false;
+    for_each_object(parse_object_or_empty(*answer), "data", [&](const boost::json::object& row) {
+      if (!o.group.empty() && text_field(row, "group") != o.group) return;
+      const std::string state = text_field(row, "state");
+      const bool completed = row.contains("completed") && row.at("completed") == true;
+      busy = busy || (state == "running" && (!completed || number_field(row, "under_way") > 0));
+      if (state == "paused" || state == "stopped" || number_field(row, "failed") > 0) code = kFailed;
+    });
+    if (!busy) return code;
+    if (io::steady_now() >= end) return report_error(kFailed, {"fleet.timeout", "the rollout is still running"});
+  }
+}
+
 int show_rollouts(const RolloutOptions& o) {
   if (!o.group.empty()) return print_answer(o, {.target = rollout_path(o) + "/gateways"}, fleet::places_text);
   int code = kDone;
@@ -240,6 +267,11 @@ int show_rollouts(const RolloutOptions& o) {
   const bool gateway = member && !text_field(*member, "upstream").empty();
   code = gateway ? print_fields(o, *own) : print_answer(o, {.target = fleet::kRolloutsPath}, fleet::rollouts_text);
   return code != kDone || o.json ? code : print_unsafe_alarms(o, !gateway);
+}
+
+int show_status(const RolloutOptions& o) {
+  const int outcome = o.wait ? await_rollouts(o) : kDone;
+  return outcome == kDone || outcome == kFailed ? std::max(outcome, show_rollouts(o)) : outcome;
 }
 
 Error reboot_machine() {
@@ -278,6 +310,8 @@ void add_rollout_verbs(CLI::App& fleet, int& code) {
                  "keep the change even if no client returns to a listener, or a certificate loses a name");
   sign->add_flag("--rollback", o->rollback, "sign the output of `fleet rollback --unsigned`, from standard input")
       ->excludes("--group");
+  sign->add_flag("--dry-run", o->sign.dry_run, "change no file; the plans are only for `fleet apply --dry-run`")
+      ->excludes("--rollback");
   sign->add_option("--signed-by", o->sign.signed_by, kSignedByHelp)->needs("--rollback");
   sign->add_flag("--json", o->json, "print the plans also on a terminal");
   sign->callback([o, &code] { code = sign_plans(*o); });
@@ -290,8 +324,13 @@ void add_rollout_verbs(CLI::App& fleet, int& code) {
   apply->add_option("FILE", o->file, "output of `fleet sign`; default: standard input");
   apply->add_flag("--dry-run", o->dry_run, "only print the changes and warnings");
   apply->add_flag("--force", o->force, "also replace plans that the signing directory has no record of");
-  add_node_verb(fleet, o, code, "status", "show the rollouts; on a gateway, its certificate and plan", show_rollouts)
-      ->add_option("GROUP", o->group, "show the gateways of this group");
+  CLI::App* status =
+      add_node_verb(fleet, o, code, "status", "show the rollouts; on a gateway, its certificate and plan", show_status);
+  status->add_option("GROUP", o->group, "show the gateways of this group");
+  status->add_flag(
+      "--wait", o->wait,
+      "first wait for the results of all gateways with a recent contact; exit with 1 after a failure, pause or stop");
+  status->add_option("--timeout", o->timeout, "longest wait")->capture_default_str()->needs("--wait");
   const auto add_change = [&](const char* name, const char* help, const char* method, const char* path,
                               ToText to_text = ph::fleet::rollouts_text) {
     const auto run = [method, path, to_text](const RolloutOptions& given) {
@@ -311,7 +350,7 @@ void add_rollout_verbs(CLI::App& fleet, int& code) {
   back->add_flag("--unsigned", o->only_print, "only print the plans, for `fleet sign --rollback` on another machine")
       ->excludes("--key");
   add_change("pause", "let no further gateway of a group apply its plan", "POST", "/pause");
-  add_change("resume", "continue a paused or stopped rollout", "POST", "/resume");
+  add_change("resume", "continue a rollout, and try its failed gateways again", "POST", "/resume");
   add_change("withdraw", "end the rollout of a group; its gateways keep their state", "DELETE", "", withdrawal_text);
 
   CLI::App* agent = fleet.add_subcommand("agent", "carry out the plans of this gateway; started by systemd");

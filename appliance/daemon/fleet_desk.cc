@@ -30,7 +30,11 @@ FleetDesk::FleetDesk(const FleetParts& parts, fleet::KeptReceipts& receipts)
       desk_(std::make_unique<fleet::Desk>(
           fleet::Desk::Parts{tables_, parts.assembly.storage().gateways(), parts.ports.crypto, parts.jobs, enrolments_,
                              parts.revocations, [this]() -> const settings::Fleet& { return parts_.in_use().fleet; },
-                             [this] { return parts_.update_files(); }, host::reseal_for})) {
+                             [this] { return parts_.update_files(); }, host::reseal_for,
+                             [this](const std::string& name) {
+                               const settings::Peer* const rule = peer_rule(name);
+                               return rule ? rule->topics : std::vector<std::string>();
+                             }})) {
   desk_->records().add_check([this](const fleet::Row& row, std::vector<fleet::Difference>& to) {
     identities_->add_differences(row.name(), to);
   });

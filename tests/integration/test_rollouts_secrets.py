@@ -1,4 +1,6 @@
 """Plans carry files and secrets. The judge is a Mosquitto that has a password for each gateway."""
+import tomllib
+
 from harness.fleet_scenarios import check_replacement_behind_relay, check_unreadable, replace
 from harness.fleet_verbs import must, run
 from harness.managed import TEMPLATE
@@ -23,7 +25,7 @@ def test_only_the_gateway_reads_its_secrets_and_a_replacement_stops_nothing(shop
     own = list((gateways[0].folder / "plan-files").iterdir())
     assert sorted(path.name[17:] for path in own) == ["devices", "shop-1.password"]
     assert all(path.stat().st_mode & 0o007 == 0 for path in own)
-    shops.apply()
+    shops.roll_out(gateways, template=cloud.template, confirm="99s")  # other plans with the same secrets
     shops.wait_phases("done", "done")
 
     @eventually
@@ -63,9 +65,15 @@ def test_a_wrong_password_is_reverted_and_a_rollback_has_the_old_files(shops, cl
     assert gateway.config_path.read_text() == good
     shops.roll_out([gateway], "--move-queued", template=TEMPLATE)
     shops.wait_phases("done")
+    before = cloud.logins("shop-1")
     must(manager, "fleet", "rollback", "shops", "--key", shops.folder / "plan.key")
     shops.wait_phases("done")
-    assert gateway.config_path.read_text() == good
+    now, expected = tomllib.loads(gateway.config_path.read_text()), tomllib.loads(good)
+    assert cloud.logins("shop-1") > before
+    # The device that the other plan has removed stays removed.
+    assert "till" not in (gateway.folder / now["broker"]["authn"].pop("password_file")).read_text()
+    del expected["broker"]["authn"]["password_file"]
+    assert now == expected
 
 
 @pytest.mark.parametrize("line, message", [

@@ -52,6 +52,10 @@ class Job:
         self.agents[name].kill()
         self.agents[name].wait()
 
+    def append(self, file, lines):
+        with open(self.operator.home / "fleet-fra" / file, "a") as out:
+            out.write(lines)
+
     def ask(self, name, words):
         return json.loads(self.site[name].attempt(f"posthouse {words} --json").stdout)
 
@@ -72,15 +76,15 @@ class Job:
         """Each shop sends a message and a line, and gets a command. Both datacenters have all events so far, each once."""
         for shop, town in SHOPS.items():
             self.wait_verified(shop)
-            self.operator.run(f"mosquitto_pub -h {shop}.example {LOGIN} -t responses/door -m {mark}")
+            self.operator.run(f"mosquitto_pub -h {shop}.example {LOGIN} -t responses/press-1/door -m {mark}")
             self.site[shop].run(f"echo {mark} >> /srv/till/sales.log")
             self.sent.append((shop, town, mark))
-            device = f"mosquitto_sub -h {shop}.example {LOGIN} -c -i door-{mark} -t commands/{mark}"
+            device = f"mosquitto_sub -h {shop}.example {LOGIN} -c -i door-{mark} -t commands/press-1/{mark}"
             self.operator.run(f"{device} -E")
-            self.site["fra"].run(f"posthouse publish gateways/{shop}/commands/{mark} for-{shop} --qos 1")
+            self.site["fra"].run(f"posthouse publish gateways/{shop}/commands/press-1/{mark} for-{shop} --qos 1")
             assert self.operator.run(f"{device} -C 1 -W 100") == f"for-{shop}\n"
         for name in DATACENTERS:
-            for category, key, value in ("messages", "topic", "responses/door"), ("till", "file", "/srv/till/sales.log"):
+            for category, key, value in ("messages", "topic", "responses/press-1/door"), ("till", "file", "/srv/till/sales.log"):
                 def events(name=name, category=category, key=key, value=value):
                     found = [one for one in self.stored(name, category) if one[key] == value]
                     return sorted((one["node"], one["site"], one["payload"]) for one in found)
@@ -98,9 +102,32 @@ class Job:
             assert [(one["type"], one.get("device")) for one in host.wait_lines(2 * len(BIRTH))] == 2 * BIRTH
             wait_until(lambda: len(self.stored("sin", "sparkplug")) == before + 2 * len(BIRTH), 60, "the archive", step=0.5)
 
+    def check_rules(self):
+        """A device has only its own topics, and nobody in the shop sends commands."""
+        login = f"-h shop-1.example {LOGIN} -V 5"
+        for topic in ("commands/press-1/door", "sensors/press-2/hall", "spBv1.0/shop-1/NCMD/press-1",
+                      "spBv1.0/shop-1/NDATA/press-2"):
+            assert "Not authorized" in self.operator.attempt(f"mosquitto_pub {login} -t {topic} -n").stderr, topic
+        assert "denied" in self.operator.attempt(f"mosquitto_sub {login} -t 'commands/#' -E").stderr
+        assert "Not authorized" in self.site["shop-1"].attempt("mosquitto_pub -V 5 -q 1 -t commands/press-1/door -n").stderr
+        assert self.site["shop-1"].attempt("mosquitto_sub -t '#' -E").stderr == ""
+
+    def check_repeated_setup(self, commands):
+        def files():
+            return {path: path.read_bytes() for path in (self.operator.home / "fleet-fra").rglob("*") if path.is_file()}
+        before = files()
+        self.operator.run(commands.splitlines()[0])
+        assert files() == before
+
+    def check_warning_of_a_topic(self):
+        self.append("gateway.toml", '[[route]]\nname = "doors"\ntopics = ["doors/#"]\nto = ["datacenter"]\n')
+        shown = self.operator.run("posthouse fleet sign fleet-fra --dry-run | ssh admin@fra posthouse fleet apply --dry-run 2>&1")
+        assert re.findall(r"does not grant (\S+),", shown) == ["doors/#"]
+
     def check_revocation(self):
         """Runs the last commands of the page. Another device still connects."""
         self.operator.run("posthouse pki issue fleet-fra/authority press-2 --role client")
+        self.append("fleet.toml", 'soak = "10s"\n')
         self.operator.run(self.page.scripts.pop())
         for shop in SHOPS:
             publish = f"mosquitto_pub -h {shop}.example {LOGIN} -t local/test -n"
@@ -127,7 +154,7 @@ class Job:
 
 def test_the_page_has_at_most_six_commands_and_ten_lines_of_toml():
     page = Recipe(None, "shops.md")
-    assert len("".join(page.scripts[:2]).splitlines()) <= 6 and len("".join(page.toml + page.blocks["text"]).splitlines()) <= 10
+    assert len("".join(page.scripts[:2]).splitlines()) <= 6 and len("".join(page.toml).splitlines()) <= 10
 
 
 def test_appliances_are_connected_over_ssh(site):
@@ -136,10 +163,10 @@ def test_appliances_are_connected_over_ssh(site):
     page, operator = job.page, job.operator
     for name in (*DATACENTERS, *SHOPS):
         Appliance(site, name, {"authorized_keys": ANNA})
+    setup = page.scripts[0]
     page.run_next(operator)
+    job.check_repeated_setup(setup)
     operator.write("fleet-fra/gateways.csv", page.blocks["csv"][0])
-    with open(operator.home / "fleet-fra/fleet.toml", "a") as out:
-        out.write(page.blocks["text"][0])
     page.run_next(operator)
     for shop in SHOPS:
         job.start_agent(shop)
@@ -152,8 +179,10 @@ def test_appliances_are_connected_over_ssh(site):
             return operator.attempt(command.replace("@sin", f"@{name}"))
         wait_until(lambda: read().stdout == shown, 60, lambda: str(read()), step=0.5)
     search = re.search(r"`(ssh \S+ posthouse events search .*?)`", (DOCS / "shops.md").read_text())[1]
-    assert "sensors/hall" in operator.run(search) and operator.run(search.replace("shop-1", "shop-2")) == ""
+    assert "sensors/press-1/hall" in operator.run(search) and operator.run(search.replace("shop-1", "shop-2")) == ""
+    job.check_rules()
     job.check_revocation()
+    job.check_warning_of_a_topic()
 
 
 def test_shops_reach_two_datacenters_for_ten_years(site):
@@ -162,9 +191,7 @@ def test_shops_reach_two_datacenters_for_ten_years(site):
     page.scripts = [with_package(script) for script in page.scripts]
     page.run_next(operator)
     operator.write("fleet-fra/gateways.csv", page.blocks["csv"][0])
-    for file, lines in zip(("gateway.toml", "fleet.toml"), page.toml + page.blocks["text"], strict=True):
-        with open(operator.home / "fleet-fra" / file, "a") as out:
-            out.write(lines)
+    job.append("gateway.toml", *page.toml)
     page.run_next(operator)
     for shop in SHOPS:
         job.start_agent(shop)
@@ -176,7 +203,7 @@ def test_shops_reach_two_datacenters_for_ten_years(site):
     page.run_next(operator)
     for name in DATACENTERS:
         received = site[name].run("mosquitto_sub -c -i application -q 1 -t none -C 1 -W 60 -v")
-        assert received == "gateways/shop-1/sensors/hall 4.5\n"
+        assert received == "gateways/shop-1/sensors/press-1/hall 4.5\n"
         site[name].run("mosquitto_sub -i application -t none -E")  # ends the session
     command, shown = with_package(page.blocks["console"][0]).removeprefix("$ ").split("\n", 1)
     wait_until(lambda: operator.attempt(command).stdout == shown, 60, lambda: str(operator.attempt(command)), step=0.5)

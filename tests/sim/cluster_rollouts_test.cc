@@ -3,6 +3,7 @@
 #include <gtest/gtest.h>
 
 #include <array>
+#include <set>
 
 #include "service/fleet/rollout_changes.h"
 #include "service/fleet/scheduler.h"
@@ -25,6 +26,7 @@ class FleetSim : public TableCluster {
     fleet::Progress progress;
     bool off = false;
     std::vector<std::string> received;  // plans
+    bool broken = false;                // it reverts each plan
   };
 
   explicit FleetSim(uint64_t seed) : TableCluster(seed, kManagers, 0) {
@@ -48,16 +50,24 @@ class FleetSim : public TableCluster {
     return *outcome == true;
   }
 
-  bool apply(uint64_t serial) {
+  /// Plans with the same `content` are equal; 0: the signer has not said so.
+  bool apply(uint64_t serial, uint64_t content = 0) {
     fleet::GroupBundle group{"all", serial, kRules};
+    if (content != 0) group.content = std::to_string(content);
     for (const Gateway& each : gateways)
-      group.plans.push_back(
-          peer::pack(fleet::SignedPlan{peer::pack(fleet::Plan{.name = each.name, .serial = serial}), "signed"}));
-    applied = ended = 0;
+      group.plans.push_back(peer::pack(fleet::SignedPlan{
+          peer::pack(fleet::Plan{.name = each.name, .serial = serial, .configuration = template_of(content)}),
+          "signed"}));
+    if (content == 0 || std::exchange(content_, content) != content) applied = ended = 0, serial_ = serial;
     return change([&](table::Done done) {
       fleet::begin_rollouts(store(0), {{group}}, [](const std::string&) { return true; }, std::move(done));
     });
   }
+
+  bool set(fleet::Rollout::State state) {
+    return change([&](table::Done done) { fleet::set_rollout_state(store(1), "all", state, std::move(done)); });
+  }
+  uint64_t now() const { return static_cast<uint64_t>(to_unix_ms(world.wall())); }
 
   /// A relay offers each gateway its first plan again.
   void replay() {
@@ -68,6 +78,14 @@ class FleetSim : public TableCluster {
   std::string_view state() const {
     return fleet::decode_row<fleet::Rollout>(&etcd.rows().at(std::string(fleet::kRolloutPrefix) + "all"))->state_name();
   }
+  std::string account() const {
+    const auto rollout = fleet::decode_row<fleet::Rollout>(&etcd.rows().at(std::string(fleet::kRolloutPrefix) + "all"));
+    std::string out = std::string(state()) + " " + std::to_string(serial_) + " " + rollout.value().reason + ":";
+    for (const Gateway& each : gateways)
+      out += " " + std::to_string(each.progress.serial) + " " + std::string(name_of(each.progress.phase));
+    return out;
+  }
+
   bool reaches(std::string_view wanted) {
     return world.run_until([&] { return state() == wanted; }, 10min, 1s);
   }
@@ -76,8 +94,17 @@ class FleetSim : public TableCluster {
   size_t good = SIZE_MAX;  // the gateways that apply after so many others revert
   size_t applied = 0, ended = 0;
   double answers_lost = 0;
+  Duration soak{};
+  bool repeats_plans = false;     // the agents are of a release that can
+  std::set<std::string> changed;  // names
 
  private:
+  static std::string template_of(uint64_t content) {
+    if (content == 0) return "";
+    const std::string number = std::to_string(content);
+    return std::string(64 - number.size(), '0') + number;
+  }
+
   /// The gateways ask at the same moment, so that the managers race.
   void tick() {
     world.after(2s, nullptr, [this] { tick(); });
@@ -92,32 +119,47 @@ class FleetSim : public TableCluster {
         gateway.name, sent, [this, &gateway, sent](const link::Answer& answer) {
           if (!answer.ok() || gateway.off || world.random().chance(answers_lost)) return;
           const auto orders = peer::unpack<fleet::Orders>(answer.body).value();
-          if (!orders.plan.empty()) return take(gateway, orders.plan);
+          if (!orders.plan.empty()) return take(gateway, orders.plan, repeats_plans ? orders.attempt : 0);
           if (orders.proceed && sent.phase == Phase::ready && gateway.progress.phase == Phase::ready)
             carry_out(gateway);
         });
   }
 
-  static void take(Gateway& gateway, const std::string& bytes) {
+  static void take(Gateway& gateway, const std::string& bytes, uint32_t attempt = 0) {
+    const bool again = is_failure(gateway.progress.phase) && attempt > gateway.progress.attempt;
     const auto plan = fleet::accept_plan(
-        bytes, [](ByteView, ByteView mark) { return mark == "signed"; }, gateway.name, gateway.progress.serial);
+        bytes, [](ByteView, ByteView mark) { return mark == "signed"; }, gateway.name,
+        gateway.progress.serial - (again ? 1 : 0));
     if (!plan) return;
-    EXPECT_EQ(std::ranges::count(gateway.received, bytes), 0) << gateway.name << " has taken a plan twice";
+    EXPECT_TRUE(again || std::ranges::count(gateway.received, bytes) == 0) << gateway.name << " has taken a plan twice";
     gateway.received.push_back(bytes);
-    gateway.progress = {plan->serial, Phase::ready};
+    gateway.progress = {plan->serial, Phase::ready, {}, false, gateway.progress.holdings, attempt};
   }
 
   void carry_out(Gateway& gateway) {
+    changed.insert(gateway.name);
+    if (!gateway.progress.holdings.empty()) {  // a new gateway, which is in no wave
+      gateway.progress.phase = Phase::done;
+      return;
+    }
     for (const size_t wave_end : {1, 4, 10})
       EXPECT_TRUE(applied < wave_end || ended >= wave_end) << "a wave has begun before the end of the previous one";
     EXPECT_LT(applied - ended, kRules.at_once);
     gateway.progress.phase = Phase::applying;
-    world.after(world.random().jitter(6s), nullptr, [this, &gateway, fails = applied++ >= good] {
-      gateway.progress.phase = fails ? Phase::reverted : Phase::done;
-      ++ended;
+    const bool fails = applied++ >= good || gateway.broken;
+    world.after(world.random().jitter(6s), nullptr, [this, &gateway, fails, serial = gateway.progress.serial] {
+      if (gateway.progress.serial != serial) return;
+      gateway.progress.phase = Phase::soaking;
+      world.after(soak, nullptr, [this, &gateway, fails, serial] {
+        if (gateway.progress.serial != serial) return;
+        gateway.progress.phase = fails ? Phase::reverted : Phase::done;
+        ended += serial == serial_ ? 1 : 0;
+      });
     });
   }
 
+  uint64_t serial_ = 0;
+  uint64_t content_ = 0;
   fleet::Registry no_contacts_;
   std::array<std::optional<fleet::Scheduler>, kManagers> schedulers_;
 };
@@ -150,9 +192,7 @@ TEST_F(RolloutScenario, one_failure_stops_the_first_wave_also_after_a_resume) {
   for (size_t i = 0; i < kManagers; ++i) restart(i);
   world.run_for(1min);
   EXPECT_EQ(applied, 1U);
-  ASSERT_TRUE(change([&](table::Done done) {
-    fleet::set_rollout_state(store(1), "all", fleet::Rollout::State::running, std::move(done));
-  }));
+  ASSERT_TRUE(set(fleet::Rollout::State::running));
   world.run_for(1min);
   EXPECT_EQ(applied, 2U);
   EXPECT_EQ(state(), "stopped");
@@ -200,6 +240,67 @@ TEST_F(RolloutScenario, old_plans_are_refused) {
   replay();
   for (const Gateway& each : gateways) EXPECT_EQ(each.progress.serial, 2U);
   EXPECT_FALSE(apply(1));
+}
+
+TEST_F(RolloutScenario, a_resume_tries_the_failed_gateway_again) {
+  repeats_plans = true;
+  for (Gateway& each : gateways) each.broken = true;
+  ASSERT_TRUE(apply(now(), 1) && reaches("stopped"));
+  ASSERT_TRUE(apply(now(), 1));
+  EXPECT_EQ(state(), "stopped");
+  for (Gateway& each : gateways) each.broken = false;
+  applied = ended = 0;
+  ASSERT_TRUE(set(fleet::Rollout::State::running) && reaches("finished"));
+  for (const Gateway& each : gateways) EXPECT_EQ(each.progress.phase, Phase::done) << each.name;
+}
+
+TEST_F(RolloutScenario, a_silent_canary_is_replaced) {
+  soak = 1h;
+  ASSERT_TRUE(apply(now(), 1));
+  turn_off_at(Phase::soaking);
+  soak = 0s;
+  ASSERT_TRUE(apply(now(), 2));
+  world.run_for(50s);
+  EXPECT_EQ(changed.size(), 1U);
+  EXPECT_TRUE(world.run_until([&] { return ended == kGateways - 1; }, 10min));
+}
+
+TEST_F(RolloutScenario, new_gateways_take_no_wave_and_prove_nothing) {
+  soak = 1h;
+  for (size_t i = 2; i < kGateways; ++i) gateways[i].progress.holdings = peer::pack(fleet::Holdings{.is_new = true});
+  ASSERT_TRUE(apply(now(), 1));
+  world.run_for(5min);
+  EXPECT_EQ(changed.size(), kGateways - 1);
+  EXPECT_EQ(applied, 1U);
+}
+
+/// An operator and a pipeline sign and pause at random while the canary soaks.
+TEST(RolloutSeeds, an_unproven_plan_reaches_only_the_canary) {
+  for_each_seed(kClusterCommand, seed_range(number_from("PH_SIM_SEEDS", 10)), [](uint64_t seed) {
+    FleetSim sim(seed);
+    Random& random = sim.world.random();
+    sim.soak = 20min;
+    sim.answers_lost = 0.3;
+    bool paused = false;
+    uint64_t content = 1;
+    ASSERT_TRUE(sim.apply(sim.now(), content));
+    for (int step = 0; step < 20; ++step) {
+      sim.world.run_for(1s + random.jitter(10s));
+      if (random.chance(0.3)) {
+        paused = !paused;
+        ASSERT_TRUE(sim.set(paused ? fleet::Rollout::State::paused : fleet::Rollout::State::running));
+      } else {
+        content += random.below(2);
+        ASSERT_TRUE(sim.apply(sim.now(), content));
+      }
+      sim.world.run_for(100ms);
+      ASSERT_EQ(sim.state(), paused ? "paused" : "running");
+      ASSERT_LE(sim.changed.size(), 1U);
+    }
+    sim.soak = 0s;
+    ASSERT_TRUE(sim.set(fleet::Rollout::State::running) && sim.apply(sim.now(), content + 1));
+    EXPECT_TRUE(sim.reaches("finished")) << sim.account();
+  });
 }
 
 TEST(RolloutSeeds, keep_all_promises) {

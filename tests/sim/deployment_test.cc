@@ -17,7 +17,8 @@ constexpr uint64_t kSampleSeeds = 100;
 // One wiped edge can leave six audit rows without an answer, which is 2 % of the rows of 100 seeds.
 constexpr uint64_t kDeliverySeeds = 200;
 constexpr uint64_t kUnansweredPercentMax = 5;
-// Before any remedy. It is about 10 %: mostly clones that still run, and receivers without their records.
+// Before any remedy. It is about 10 %, and no running node has the answer to these rows: 4 % are of clones that still
+// run, 3 % of receivers that have left with their events, and 3 % of wiped origins and receivers.
 constexpr uint64_t kUnknownPercentMax = 13;
 constexpr uint64_t kRowsForShare = 250;  // fewer rows, as of a single seed, have no meaningful share
 

@@ -33,6 +33,7 @@ bool Course::is_history(const KeptPlan& plan) const {
 Orders Course::orders_for(const KeptPlan& plan, const Progress& progress, bool proceed) const {
   if (!proceed || progress.serial == plan.serial) return {.serial = plan.serial, .proceed = proceed};
   Orders out{.serial = plan.serial, .proceed = true, .plan = plan.plan, .outdated = plan.outdated};
+  out.attempt = next_attempt();
   if (is_missed_key_change(all_plans(), plan, reported->holdings)) out.outdated &= ~parts::keys;
   if (progress.phase == Phase::soaking && std::ranges::count(desired.good, progress.serial, &KeptPlan::serial) > 0)
     out.outdated |= kFollowsGoodPlan;
@@ -49,6 +50,24 @@ bool Course::awaits_secrets() const {
   const Chain chain = all_plans();
   const KeptPlan* const plan = plan_with(chain, parts::configuration);
   return plan && is_locked_out_of(*plan);
+}
+
+bool Course::needs_higher_serial() const {
+  if (!current) return true;
+  if (!reported) return false;
+  if (is_ahead(reported->serial, reported->phase)) return true;
+  if (reported->serial < current->plan.serial || is_failure(reported->phase) || is_under_way(current->place.phase))
+    return false;
+  const Holdings& held = reported->holdings;
+  return held.edited ? current->plan.content().overwrite : current->plan.missing_in(held) != 0;
+}
+
+/// After a resume, a gateway goes on reporting its failure. It counts as one that has not had the plan yet.
+Progress Course::without_retried_failure(const Progress& progress) const {
+  const Place& place = current->place;
+  const bool retried = progress.serial == current->plan.serial && is_failure(progress.phase) &&
+                       !is_failure(place.phase) && progress.attempt > 0 && progress.attempt <= place.attempt;
+  return retried ? Progress{.serial = progress.serial - 1} : progress;
 }
 
 Chain Course::goal() const {
@@ -103,7 +122,7 @@ Orders Course::answer(const Progress& progress, uint64_t now) {
   }
   Orders out;
   if (current) {
-    out = answer_in_rollout(progress, newly_failed, now);
+    out = answer_in_rollout(without_retried_failure(progress), newly_failed, now);
     const Rollout::State state = current->rollout.state;
     const bool placed = state == Rollout::State::running && is_under_way(current->place.phase);
     if (placed || state == Rollout::State::paused || !out.plan.empty()) return out;
@@ -125,13 +144,17 @@ Orders Course::answer_in_rollout(const Progress& progress, bool newly_failed, ui
   if (earlier && (newly_failed || (step && step->serial == progress.serial)))
     counted = {plan.serial, progress.phase,
                "the earlier " + plan_name(progress.serial) + (progress.detail.empty() ? "" : ": " + progress.detail)};
-  Orders out = orders_for(step ? *step : plan, progress, rollout.report(name, place, counted, now));
+  counted.attempt = progress.attempt;
+  const bool first = reported->holdings.is_new && plan_with(chain, parts::configuration) != nullptr;
+  Orders out = orders_for(step ? *step : plan, progress, rollout.report(name, place, counted, now, first));
   // A gateway that has the content gets its plan at once. Before any change, it would still need a place.
   const bool has_content =
       !step && !progress.holdings.empty() && !reported->holdings.edited && plan.missing_in(reported->holdings) == 0;
   if (has_content && rollout.state == Rollout::State::running && place.phase == Phase::pending &&
-      progress.serial < plan.serial)
+      progress.serial < plan.serial) {
     out.plan = plan.plan;
+    out.attempt = next_attempt();
+  }
   return out;
 }
 

@@ -40,8 +40,12 @@ struct Course {
   std::vector<Difference> differences(const Context& context) const;
   /// Returns true if its next configuration has secrets that are encrypted for another key, as after a replacement.
   bool awaits_secrets() const;
+  /// Returns true if the gateway will not take its present plan again, but would gain from a newer one that is equal.
+  bool needs_higher_serial() const;
 
  private:
+  uint32_t next_attempt() const { return current ? current->place.attempt + 1 : 1; }
+  Progress without_retried_failure(const Progress& progress) const;
   Chain with_current() const;
   Chain all_plans() const;
   bool is_history(const KeptPlan& plan) const;

@@ -127,7 +127,8 @@ struct Holdings {
   std::string version;
   bool edited = false;   // the configuration was changed since its plan
   bool passive = false;  // fleet.allow permits no plans
-  PH_FIELDS(configuration, keys, issuers, authorities, version, edited, passive)
+  bool is_new = false;   // its configuration is still that of its invitation
+  PH_FIELDS(configuration, keys, issuers, authorities, version, edited, passive, peer::kMayEnd, is_new)
   bool operator==(const Holdings&) const = default;
 };
 
@@ -139,7 +140,8 @@ struct Progress {
   std::string detail;      // for operators
   bool unchanged = false;  // with `done`: the gateway had the content of the plan before
   std::string holdings{};  // Holdings; empty: not sent
-  PH_FIELDS(serial, phase, detail, peer::kMayEnd, unchanged, holdings)
+  uint32_t attempt = 0;    // Orders::attempt of its plan; 0: the agent cannot repeat a plan
+  PH_FIELDS(serial, phase, detail, peer::kMayEnd, unchanged, holdings, peer::kMayEnd, attempt)
 };
 
 struct Orders {
@@ -148,7 +150,8 @@ struct Orders {
   std::string plan;      // a SignedPlan; empty unless it is released, and the request had another serial
   bool action = false;   // an action waits for the gateway (action.h)
   uint8_t outdated = 0;  // parts of `plan` that later plans replace (desired.h)
-  PH_FIELDS(serial, proceed, plan, peer::kMayEnd, action, outdated)
+  uint32_t attempt = 0;  // from 1. A gateway takes a failed plan again if this number is higher
+  PH_FIELDS(serial, proceed, plan, peer::kMayEnd, action, outdated, peer::kMayEnd, attempt)
 };
 
 struct PieceRequest {

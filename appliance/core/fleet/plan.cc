@@ -21,7 +21,7 @@ bool is_sound(const GroupBundle& group) {
   const WaveRules& rules = group.rules;
   return is_name(group.group) && !group.plans.empty() && rules.waves.size() <= WaveRules::kWavesMax &&
          rules.at_once > 0 && rules.silent_after_ms > 0 && rules.silent_after_ms <= kPlanTimeMaxMs &&
-         group.documents.size() <= 2 + kPlanFilesMax &&
+         group.documents.size() <= 2 + kPlanFilesMax && (group.content.empty() || is_digest(group.content)) &&
          std::ranges::all_of(group.documents, [](const Document& document) {
            return is_digest(document.digest) && document.bytes.size() <= kTemplateMax;
          });

@@ -130,7 +130,8 @@ struct GroupBundle {
   std::vector<Document> documents;
   std::vector<std::string> plans;  // each a SignedPlan
   std::vector<NeededRelease> needs;
-  PH_FIELDS(group, serial, rules, documents, plans, peer::kMayEnd, needs)
+  std::string content{};  // digest of the signer, the rules and the plans without their serial; empty: unknown
+  PH_FIELDS(group, serial, rules, documents, plans, peer::kMayEnd, needs, peer::kMayEnd, content)
 };
 
 /// The plans that the operator's directory had a record of at the signing. It finds accidents, and is not signed.
@@ -147,7 +148,8 @@ struct Base {
 struct Bundle {
   std::vector<GroupBundle> groups;
   Base base;
-  PH_FIELDS(groups, peer::kMayEnd, base)
+  bool dry_run = false;  // the directory has no record of these plans, so they are only for a preview
+  PH_FIELDS(groups, peer::kMayEnd, base, peer::kMayEnd, dry_run)
 };
 
 /// Returns a bundle that has valid names, rules and plans, and at most one plan for each gateway.

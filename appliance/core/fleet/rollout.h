@@ -38,7 +38,9 @@ struct Place {
   uint32_t wave = 0;
   uint64_t heard = 0;  // Unix milliseconds; early by up to a sixth of WaveRules::silent_after_ms
   std::string detail;
-  PH_FIELDS(serial, phase, wave, heard, detail)
+  uint32_t attempt = 0;  // the last one that has failed, as in Progress
+  bool first = false;    // a new gateway takes its first configuration, which tests nothing
+  PH_FIELDS(serial, phase, wave, heard, detail, peer::kMayEnd, attempt, first)
   bool operator==(const Place&) const = default;
 };
 
@@ -69,17 +71,29 @@ struct Rollout {
   uint32_t unchanged = 0;              // gateways that are done without a change
   bool completed = false;              // as many gateways as were present have had an outcome without a stop
   bool rollback = false;
+  uint32_t firsts = 0;                // gateways that are done with their first configuration
+  bool all_new = false;               // only new gateways were present, so `present` counts those
+  std::vector<std::string> canaries;  // of the replaced rollout: the first wave keeps their places
+  uint64_t canaries_until = 0;        // then they count as silent
+  std::string content;                // GroupBundle::content
+  uint64_t signed_again = 0;          // serial of the last signing with that content
   PH_FIELDS(serial, rules, state, reason, gateways, waves, wave, busy, edited, failures, documents, updates,
-            peer::kMayEnd, present, unchanged, completed, rollback)
+            peer::kMayEnd, present, unchanged, completed, rollback, peer::kMayEnd, firsts, all_new, canaries,
+            canaries_until, content, signed_again)
 
   /// `present`: the number of its gateways with a recent contact, to which percentages refer.
   static Rollout begin(uint64_t serial, WaveRules rules, uint32_t gateways, uint32_t present);
 
-  /// Takes the report of a gateway. Returns true if the gateway may proceed.
-  bool report(const std::string& name, Place& place, const Progress& progress, uint64_t now);
+  /// Continues the test of the rollout that this one replaces. `exposed`: gateways that have begun with that one.
+  void succeed(const Rollout& replaced, std::vector<std::string> exposed);
+
+  /// Takes the report of a gateway. `first`: as in Place. Returns true if the gateway may proceed.
+  bool report(const std::string& name, Place& place, const Progress& progress, uint64_t now, bool first = false);
   /// Ends the place of a gateway that is under way. `silent`: it has not left the group, but stopped to report.
   void give_up(const std::string& name, Place& place, bool silent);
   void resume();
+  /// Makes a failed gateway pending again. Returns false if the place has no failure that its agent can repeat.
+  bool retry(Place& place);
 
   /// Returns true if the plans count as good: the rollout was completed, or it runs and has changed half its gateways.
   bool proven() const;
@@ -90,7 +104,8 @@ struct Rollout {
  private:
   bool has_room() const { return state == State::running && busy < rules.at_once; }
   bool is_complete() const;
-  bool take_place(Place& place);
+  uint32_t untested() const { return unchanged + firsts; }
+  bool take_place(const std::string& name, uint64_t now);
   void count(const Place& place, int step);
   void move(const std::string& name, Place& place, Phase to);
 };

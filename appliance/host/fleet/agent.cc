@@ -9,9 +9,12 @@
 #include <utility>
 
 #include "base/backoff.h"
+#include "base/counted.h"
+#include "base/join.h"
 #include "base/log.h"
 #include "core/fleet/desired.h"
 #include "core/settings/fleet.h"
+#include "host/fleet/removed_credentials.h"
 #include "host/helper/durable_file.h"
 #include "host/revisions/revert_timer.h"
 #include "host/update/install.h"
@@ -135,7 +138,8 @@ Result<> FleetAgent::step() {
   if (state_.plan.name != config_.settings.node.name) state_ = {};  // the disk is a copy of another gateway's
   if (state_.phase == Phase::soaking && state_.trial_failure.empty()) PH_TRY(soak());
   if (state_.phase == Phase::soaking && !state_.trial_failure.empty()) return end_trial();
-  const fleet::Progress own{state_.plan.serial, state_.phase, state_.detail};
+  const fleet::Progress own{
+      .serial = state_.plan.serial, .phase = state_.phase, .detail = state_.detail, .attempt = state_.attempt};
   PH_ASSIGN(const fleet::Orders orders, report(is_under_way(own.phase) ? own : rejected_.value_or(own)));
   news_ = false;
   if (orders.action) actions_.serve(config_, line_, {state_.plan.serial, state_.phase == Phase::soaking});
@@ -147,10 +151,12 @@ Result<> FleetAgent::step() {
 Result<> FleetAgent::take(const fleet::Orders& orders) {
   // The request was about a rejected offer, so the manager lacks the state of the present plan.
   if (orders.serial == state_.plan.serial && std::exchange(rejected_, std::nullopt)) return {};
-  auto plan = accepted(orders.plan, state_.plan.serial);
+  const bool again = orders.serial == state_.plan.serial && is_failure(state_.phase) && orders.attempt > state_.attempt;
+  auto plan = accepted(orders.plan, state_.plan.serial - (again ? 1 : 0));
   if (!plan) {
     log_error("plan_rejected", {{"serial", orders.serial}, {"reason", plan.error().detail}});
-    rejected_ = {orders.serial, Phase::refused, plan.error().detail};
+    rejected_ = {
+        .serial = orders.serial, .phase = Phase::refused, .detail = plan.error().detail, .attempt = orders.attempt};
     PH_TRY(report(*rejected_));
     return {};
   }
@@ -162,7 +168,11 @@ Result<> FleetAgent::take(const fleet::Orders& orders) {
                   .base = state_.base,
                   .whole = true,
                   .unchanged = true,
-                  .configuration = state_.configuration};
+                  .configuration = state_.configuration,
+                  .attempt = orders.attempt,
+                  .removed = state_.removed,
+                  .narrowed = state_.narrowed};
+  next.first = is_new() && !next.plan.configuration.empty();
   for (const fleet::Health::Fault& alarm : health.alarms)
     if (alarm.critical) next.alarms.push_back(alarm.code);
   // A change that has not passed its soak time must not pass as unchanged with the next plan.
@@ -195,13 +205,20 @@ Result<fleet::Plan> FleetAgent::accepted(ByteView bytes, uint64_t highest) const
 }
 
 bool FleetAgent::is_edited() const {
-  return !state_.base.empty() && state_.base != config_.digest_of_keys(config_.text);
+  if (state_.base.empty()) return false;
+  const std::string in_file = config_.digest_of_keys(config_.text);
+  return in_file != state_.base && in_file != state_.narrowed;
+}
+
+bool FleetAgent::is_new() const {
+  return state_.base.empty() && config_.is_invitation();
 }
 
 Result<fleet::Orders> FleetAgent::report(fleet::Progress progress) {
   fleet::Holdings holdings = config_.holdings();
   holdings.configuration = state_.configuration;
   holdings.edited = is_edited();
+  holdings.is_new = is_new();
   progress.holdings = peer::pack(holdings);
   progress.unchanged = progress.phase == Phase::done && state_.unchanged;
   auto orders = line_.report(std::move(progress));
@@ -288,9 +305,14 @@ Result<> FleetAgent::begin_change() {
 
 Result<> FleetAgent::configure() {
   const fleet::Plan& plan = state_.plan;
-  PH_ASSIGN(const std::string planned, config_.render(plan, line_));
+  PH_ASSIGN(std::string planned, config_.render(plan, line_));
   if (!plan.configuration.empty() && io::with_stored_keys(planned) != planned)
     return enter(Phase::edited, "a change by the API would override the plan; `posthouse config rollback 0` ends it");
+  if (plan.rollback) {
+    PH_ASSIGN(planned, without_removed(config_, planned, config_.text, state_.removed));
+  } else {
+    PH_TRY(remove_credentials(planned));
+  }
   if (planned != config_.text) {
     state_.applied = update::sha256(planned);
     if (const std::string in_file = update::sha256(config_.text); in_file != state_.unproven)
@@ -301,6 +323,32 @@ Result<> FleetAgent::configure() {
     config_.text = planned;
   }
   return begin_soak();
+}
+
+/// A plan removes the password of a stolen device, and then fails for another reason. Its revert would admit the device
+/// again. So the removals are a change of their own, which has no trial, and each way back ends there. The trial of the
+/// plan begins afterwards, so it does not miss the removed device.
+Result<> FleetAgent::remove_credentials(const std::string& planned) {
+  const Removals removals = removals_between(config_, config_.text, planned);
+  PH_ASSIGN(const std::string narrowed, without_removed(config_, config_.text, planned, removals.credentials));
+  if (narrowed == config_.text) return {};
+  PH_ASSIGN(const std::vector<std::string> in_use, line_.connected_users(removals.users));
+  if (in_use.size() > 1 && !state_.plan.clients_may_leave)
+    return fail(fleet::kBadPlan, "`fleet sign --clients-may-leave` is needed to remove or change the credentials of " +
+                                     counted(in_use.size(), "connected device") + ": " + join_texts(in_use));
+  PH_TRY(prepare_change());
+  const bool unproven = update::sha256(config_.text) == state_.unproven;
+  remember_removed(state_.removed, removals.credentials);
+  state_.narrowed = config_.digest_of_keys(narrowed);
+  if (unproven) state_.applied = state_.unproven = update::sha256(narrowed);
+  ++state_.attempts;
+  PH_TRY(enter(state_.phase, state_.detail));
+  PH_TRY(config_.apply_at_once(narrowed, "removed credentials of a fleet plan"));
+  --state_.attempts;
+  config_.text = narrowed;
+  log_info("plan_removed_credentials", {{"serial", state_.plan.serial}, {"removed", join_texts(removals.credentials)}});
+  line_.forget_left_clients(state_.before);
+  return {};
 }
 
 /// Continues after a change of the configuration that has not ended.
@@ -331,7 +379,9 @@ Result<> FleetAgent::soak() {
     if (alarm.critical && std::ranges::count(state_.alarms, alarm.code) == 0)
       return enter(Phase::alarmed, "new critical alarm " + alarm.code);
   const Instant now = io::steady_now();
-  if (!soak_end_) soak_end_ = now + std::max<Duration>(milliseconds(state_.plan.soak_ms), kSoakMin);
+  // A new gateway has nothing to lose, except its way back to the previous version.
+  const uint64_t soak_ms = state_.first && !state_.plan.finalize ? 0 : state_.plan.soak_ms;
+  if (!soak_end_) soak_end_ = now + std::max<Duration>(milliseconds(soak_ms), kSoakMin);
   const std::string fault = fault_of_change(health);
   state_.detail = fault.empty() ? skipped_update(system_, state_.plan) : fault;
   if (fault.empty()) {
@@ -363,15 +413,26 @@ Result<> FleetAgent::end_trial() {
   const AgentState::Previous& previous = state_.previous;
   const std::string& fault = state_.trial_failure;
   const std::string in_file = update::sha256(config_.text);
-  if (previous.text.empty() || (in_file != state_.applied && in_file != previous.text))
-    return enter(Phase::alarmed, fault);
+  const bool back = in_file == previous.text || config_.digest_of_keys(config_.text) == state_.narrowed;
+  if (previous.text.empty() || (in_file != state_.applied && !back)) return enter(Phase::alarmed, fault);
   if (config_.pending()) return config_.revert();
   return go_back(Phase::reverted, fault);
 }
 
+/// The revision may be from before a removal, if a plan has cut the soak time of another one short.
+Result<> FleetAgent::return_to(const std::string& digest) {
+  PH_ASSIGN(const std::string stored, config_.kept_text(digest));
+  PH_ASSIGN(const std::string text, without_removed(config_, stored, config_.text, state_.removed));
+  if (text != stored) {
+    state_.narrowed = config_.digest_of_keys(text);
+    (void)enter(state_.phase, state_.detail);  // a full disk must not prevent the revert
+  }
+  return config_.apply_at_once(text, "revert of a fleet plan");
+}
+
 Result<> FleetAgent::go_back(Phase outcome, const std::string& fault) {
   const AgentState::Previous& previous = state_.previous;
-  if (const auto back = config_.return_to(previous.text); !back)
+  if (const auto back = return_to(previous.text); !back)
     return enter(Phase::alarmed, fault + "; the revert failed: " + back.error().detail);
   state_.base = previous.base;
   state_.configuration = previous.configuration;

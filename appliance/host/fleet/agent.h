@@ -44,6 +44,8 @@ class FleetAgent {
   Result<> prepare_change();
   Result<> begin_change();
   Result<> configure();
+  Result<> remove_credentials(const std::string& planned);
+  Result<> return_to(const std::string& digest);
   Result<> install(const fleet::PlanUpdate& planned);
   Result<> recover();
   Result<> judge_version();
@@ -58,6 +60,7 @@ class FleetAgent {
   Result<fleet::Orders> report(fleet::Progress progress);
   Result<fleet::Plan> accepted(ByteView bytes, uint64_t highest) const;
   bool is_edited() const;
+  bool is_new() const;
   bool in_window() const;
   Duration pause();
 

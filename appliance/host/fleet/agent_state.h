@@ -38,8 +38,13 @@ struct AgentState {
   Previous previous;
   std::string started;   // root hash of the version on trial, once its agent has run
   std::string unproven;  // digest of the configuration of an earlier plan, whose soak time this plan has cut short
+  uint32_t attempt = 0;  // fleet::Orders::attempt
+  bool first = false;    // the plan replaces the configuration of the invitation
+  std::vector<std::string> removed;  // credentials that plans have removed or changed, the latest last
+  std::string narrowed;              // like `base`, after the last change that only removed credentials
   PH_FIELDS(plan, phase, detail, attempts, base, applied, staged, trial_failure, alarms, peer::kMayEnd, whole,
-            unchanged, configuration, before, previous, started, peer::kMayEnd, unproven)
+            unchanged, configuration, before, previous, started, peer::kMayEnd, unproven, peer::kMayEnd, attempt, first,
+            removed, narrowed)
 
   /// Both take the path of posthouse.toml. A missing file is an empty state. Errors: fleet.bad_state, file.*
   static std::string path(const std::string& config);

@@ -22,8 +22,9 @@ Result<> init_fleet(const std::string& directory, const std::string& names);
 
 struct SignOptions {
   std::string directory;
-  std::string group;  // empty: all
-  std::string key;    // empty: plan.key in the directory
+  std::string group;     // empty: all
+  std::string key;       // empty: plan.key in the directory
+  bool dry_run = false;  // writes no record of the signing
   bool overwrite = false;
   bool move_queued = false;
   bool clients_may_leave = false;

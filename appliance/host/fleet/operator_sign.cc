@@ -64,6 +64,14 @@ Result<std::string> sign_plan(const std::string& key, const fleet::Plan& plan) {
   return peer::pack(out);
 }
 
+/// Returns a digest that is the same at each signing of a plan. Only its serial and its encrypted boxes differ.
+std::string content_of(fleet::Plan plan) {
+  plan.serial = 0;
+  plan.for_gateway.box.clear();
+  for (fleet::PlanSeal& seal : plan.for_managers) seal.box.clear();
+  return update::sha256(peer::pack(plan));
+}
+
 void warn_of_secrets(const settings::Value& filled, const std::string& file, std::set<std::string>& warnings) {
   settings::for_each_string(filled, {}, [&](const std::string& key, const settings::Value& string) {
     if (!settings::is_literal_secret(key, string.text)) return;
@@ -102,7 +110,7 @@ class Signer {
     PH_TRY(report_errors(diagnostics.take(), file));
     PH_ASSIGN(key_, read_plan_key(options_));
     PH_ASSIGN(SigningRecord record, SigningRecord::read(options_.directory));
-    fleet::Bundle out{.base = record.base()};
+    fleet::Bundle out{.base = record.base(), .dry_run = options_.dry_run};
     for (const settings::FleetGroup& group : groups) {
       PH_ASSIGN(const auto rows, read_rows(group));
       if (!options_.group.empty() && group.name != options_.group) continue;
@@ -111,7 +119,7 @@ class Signer {
     if (out.groups.empty()) return fail(fleet::kBadPlan, file + " has no group " + options_.group);
     if (peer::pack(out).size() > fleet::kBundleMax)
       return fail(fleet::kBadPlan, "the plans exceed 32 MiB; sign smaller groups with --group");
-    record_signing(record, out, warnings_);
+    if (!out.dry_run) record_signing(record, out, warnings_);
     return out;
   }
 
@@ -175,6 +183,7 @@ class Signer {
       out.documents.push_back({plan.configuration, std::move(text)});
     }
     FilePacker packer(options_.directory, group, source.value_or(settings::Value{}), key_);
+    std::set<std::string> contents;  // the order of the rows is no change
     for (const fleet::ValueRow& row : rows) {
       plan.name = row.name;
       if (auto tree = source) {
@@ -189,7 +198,11 @@ class Signer {
       }
       PH_ASSIGN(out.plans.emplace_back(), sign_plan(key_, plan));
       PH_TRY(in_file(path(group.gateways) + ": " + row.name, fleet::read_plan(out.plans.back())));
+      contents.insert(content_of(plan));
     }
+    PH_ASSIGN(std::string whole, io::public_key_of(key_));
+    for (const std::string& each : contents) whole += each;
+    out.content = update::sha256(whole + peer::pack(out.rules));
     if (const auto& names = packer.without_key(); !names.empty())
       warnings_.insert("warning: gateway-keys.csv lacks " + counted(names.size(), "gateway") + " of group " +
                        group.name + ", such as " + names.front() + ", whose plans will wait");

@@ -45,10 +45,7 @@ Result<> store_plan_file(const PlannedConfig& config, const fleet::PlanFile& fil
   if (!content) return std::unexpected(content.error());
   if (file.secret) content = io::decrypt_once(key, *content, file.name);
   if (!content) return fail(fleet::kBadPlan, file.name + ": " + content.error().detail);
-  PH_TRY(make_directories(plan_files_directory(config)));
-  FileRights rights = rights_of(config.file);
-  rights.mode &= 0640;
-  return replace_file(path_of_plan_file(config, file), *content, rights);
+  return write_plan_file(config, file, *content);
 }
 
 Result<> remove_unused_plan_files(const PlannedConfig& config, const fleet::Plan& plan) {
@@ -85,6 +82,13 @@ std::string path_of_plan_file(const PlannedConfig& config, const fleet::PlanFile
   std::string name = std::filesystem::path(file.name).filename().string().substr(0, 64);
   std::ranges::replace_if(name, [](unsigned char c) { return c > 127 || (!std::isalnum(c) && c != '.'); }, '-');
   return plan_files_directory(config) + "/" + file.digest.substr(0, 16) + "-" + name;
+}
+
+Result<> write_plan_file(const PlannedConfig& config, const fleet::PlanFile& file, const std::string& content) {
+  PH_TRY(make_directories(plan_files_directory(config)));
+  FileRights rights = rights_of(config.file);
+  rights.mode &= 0640;
+  return replace_file(path_of_plan_file(config, file), content, rights);
 }
 
 Result<> store_plan_files(const PlannedConfig& config, const fleet::Plan& plan, const RequestLine& line) {

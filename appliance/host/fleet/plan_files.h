@@ -17,6 +17,7 @@ Result<std::string> reseal_for(const settings::Fleet& own, const fleet::Plan& pl
 
 /// The path depends on the content. So a new password changes the configuration, and a revert has the old one.
 std::string path_of_plan_file(const PlannedConfig& config, const fleet::PlanFile& file);
+Result<> write_plan_file(const PlannedConfig& config, const fleet::PlanFile& file, const std::string& content);
 /// Stores the files of the plan, and removes those that neither the plan nor a revision names.
 Result<> store_plan_files(const PlannedConfig& config, const fleet::Plan& plan, const RequestLine& line);
 

@@ -7,6 +7,7 @@
 #include "base/json_text.h"
 #include "codec/json/read.h"
 #include "core/fleet/desired.h"
+#include "core/fleet/first_tables.h"
 #include "core/settings/fleet_template.h"
 #include "core/settings/tree.h"
 #include "core/settings/unsafe.h"
@@ -172,15 +173,17 @@ Result<> PlannedConfig::apply(const std::string& planned, const fleet::Plan& pla
                          : fail(kNotApplied, reason + "; the revert failed: " + ended.text);
 }
 
-Result<> PlannedConfig::return_to(const std::string& digest) const {
+Result<std::string> PlannedConfig::kept_text(const std::string& digest) const {
   const auto revision = kept_revision(file, [&](const std::string& old) { return update::sha256(old) == digest; });
   if (!revision) return fail(kNotApplied, "the history lacks the previous configuration");
-  PH_ASSIGN(const std::string previous, RevisionLog::read(revisions_of(file)).text(*revision));
+  return RevisionLog::read(revisions_of(file)).text(*revision);
+}
+
+Result<> PlannedConfig::apply_at_once(const std::string& content, const char* origin) const {
   const auto service = service_of(file, file);
   const HelperAnswer answer =
       ConfigChange(file, version, *service)
-          .apply(previous,
-                 {.origin = "revert of a fleet plan", .move_queued = true, .return_queued = true, .reverts = true});
+          .apply(content, {.origin = origin, .move_queued = true, .return_queued = true, .reverts = true});
   return answer.exit == 0 ? Result<>() : fail(kNotApplied, answer.text);
 }
 
@@ -205,6 +208,15 @@ fleet::Holdings PlannedConfig::holdings() const {
           .authorities = fleet::checksum_of({update::sha256(authorities)}),
           .version = version,
           .passive = !own.allows("config") && !own.allows("update") && !own.allows("trust")};
+}
+
+bool PlannedConfig::is_invitation() const {
+  const auto is_local = [](const settings::Listener& listener) { return listener.bind == fleet::kLocalAddress; };
+  const auto& agent = settings.agent;
+  return settings.fleet.enrols && agent && agent->directories.empty() &&
+         (agent->dir == fleet::kInvitedSourceDir || agent->exclude == std::vector<std::string>{"*"}) &&
+         !settings.receiver && settings.inputs.empty() && settings.upstreams.size() == 1 &&
+         std::ranges::all_of(settings.listeners, is_local);
 }
 
 bool PlannedConfig::pending() const {

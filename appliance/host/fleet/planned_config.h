@@ -29,8 +29,10 @@ struct PlannedConfig {
   /// Applies a result of render(). Takes it back unless a manager answers and the targets connect in time.
   Result<> apply(const std::string& planned, const fleet::Plan& plan, const fleet::Health& before,
                  const RequestLine& line) const;
-  /// Returns to the revision whose text has this digest, together with the waiting events.
-  Result<> return_to(const std::string& digest) const;
+  /// Returns the text of the revision with this digest.
+  Result<std::string> kept_text(const std::string& digest) const;
+  /// Applies a text that was in use, or admits less than such a one, without a trial. The waiting events move along.
+  Result<> apply_at_once(const std::string& content, const char* origin) const;
   /// Gives each listener the address at which its newest client has connected.
   ///
   /// A listener that moves to a mistyped port keeps its connections. If they counted for that port, they would prove
@@ -38,6 +40,9 @@ struct PlannedConfig {
   fleet::Health with_addresses_of_clients(fleet::Health health) const;
   /// Returns the parts that the files show, which are all but the configuration.
   fleet::Holdings holdings() const;
+
+  /// Returns true if the node takes events only in the ways that an invitation gives it.
+  bool is_invitation() const;
 
   /// Returns true if a change waits for its confirmation.
   bool pending() const;

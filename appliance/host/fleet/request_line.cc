@@ -158,6 +158,26 @@ void RequestLine::await_clients(fleet::Health& before, Duration limit) const {
       fleet::note_returned_clients(before, {.listeners = std::move(*listeners)});
 }
 
+void RequestLine::forget_left_clients(fleet::Health& before) const {
+  std::this_thread::sleep_for(1s);  // the workers of the broker check their clients after the reload
+  for (const fleet::Health::Listener& now :
+       health_of_listeners(socket).value_or(std::vector<fleet::Health::Listener>()))
+    for (fleet::Health::Listener& old : before.listeners)
+      if (old.name == now.name && now.newest.empty()) old.newest.clear();
+}
+
+Result<std::vector<std::string>> RequestLine::connected_users(const std::set<std::string>& users) const {
+  if (users.empty()) return {};
+  PH_ASSIGN(const boost::json::object clients,
+            object_from(socket, "/api/v5/clients?conn_state=connected&fields=username&limit=" +
+                                    std::to_string(admin::kRowsMax)));
+  std::set<std::string> found;
+  for_each_object(clients, "data", [&](const boost::json::object& client) {
+    if (std::string name = text_field(client, "username"); users.contains(name)) found.insert(std::move(name));
+  });
+  return std::vector(found.begin(), found.end());
+}
+
 Result<bool> RequestLine::can_finalize() const {
   PH_ASSIGN(const boost::json::object levels, object_from(socket, upgrade::kUpgradePath));
   bool out = false;

@@ -2,6 +2,7 @@
 // function waits for its answer. The agent trusts no answer: neither node, relay nor manager can sign a plan.
 #pragma once
 
+#include <set>
 #include <string>
 #include <vector>
 
@@ -30,6 +31,10 @@ struct RequestLine {
   Result<> await_targets(const fleet::Health& before, Instant deadline) const;
   /// Waits until each listener of `before` that had clients has one again, and marks those that do.
   void await_clients(fleet::Health& before, Duration limit) const;
+  /// Marks the listeners of `before` that have no client any more as such.
+  void forget_left_clients(fleet::Health& before) const;
+  /// Returns those of the users that have a connection.
+  Result<std::vector<std::string>> connected_users(const std::set<std::string>& users) const;
   /// Returns true if the data level of the node is below that of its program.
   Result<bool> can_finalize() const;
   Result<> finalize() const;

@@ -120,7 +120,8 @@ void Desk::add_routes(http::Router& router) {
     files.needed = needed_digests(parts_.tables);
     return files;
   };
-  add_rollout_routes(router, {parts_.tables, parts_.registry, parts_.crypto, parts_.jobs, parts_.settings, updates});
+  add_rollout_routes(router, {parts_.tables, parts_.registry, parts_.crypto, parts_.jobs, parts_.settings, updates,
+                              parts_.granted_topics});
 }
 
 void Desk::add_alarms(std::vector<admin::Alarm>& to) const {

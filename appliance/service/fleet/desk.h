@@ -31,6 +31,7 @@ class Desk {
     std::function<UpdateFiles()> update_files;
     /// Encrypts the keys of a plan's secrets for a certificate. It runs as a job.
     Result<std::string> (*reseal)(const settings::Fleet& own, const Plan& plan, ByteView certificate) = nullptr;
+    std::function<std::vector<std::string>(const std::string& name)> granted_topics{};  // as in RolloutApi
   };
   explicit Desk(Parts parts);
 

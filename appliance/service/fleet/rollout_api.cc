@@ -52,6 +52,8 @@ constexpr Column<ShownRollout> kRolloutColumns[] = {
     {"edited", "integer", "Gateways that keep a local change.", PH_VALUE(row.of.edited)},
     {"unchanged", "integer", "Those of `done` that had the content before.",
      PH_VALUE(std::min(row.of.unchanged, row.all.done))},
+    {"completed", "boolean", "Whether each gateway with a recent contact has had a result.",
+     PH_VALUE(row.of.completed)},
     {"rollback", "boolean", "Whether it rolls back to the last good plans.", PH_VALUE(row.of.rollback)},
     {"wave", "integer", "The last open wave, from 1.", PH_VALUE(row.of.wave + 1)},
     {"waves", "array", "", PH_NESTED(kWaveColumns, row.of.waves)},
@@ -211,7 +213,7 @@ void with_bundle(const http::ExchangePtr& exchange, const RolloutApi& api, Use u
 
 void preview_bundle(const http::ExchangePtr& exchange, const RolloutApi& api) {
   with_bundle(exchange, api, [exchange, api](const Bundle& bundle) {
-    exchange->respond(200, admin::json_text(preview_json(api.tables, api.registry, bundle)));
+    exchange->respond(200, admin::json_text(preview_json(api, bundle)));
   });
 }
 
@@ -239,6 +241,7 @@ void send_gateway_keys(const http::ExchangePtr& exchange, const RolloutApi& api)
 
 void apply_bundle(const http::ExchangePtr& exchange, const RolloutApi& api) {
   with_bundle(exchange, api, [exchange, api](Bundle bundle) {
+    if (bundle.dry_run) return admin::refuse_request(exchange, "the plans were signed with --dry-run");
     if (const std::string* const force = exchange->query().find("force"); force && *force == "true") bundle.base = {};
     // Gateways would refuse all later plans until that time.
     const auto latest = static_cast<uint64_t>(to_unix_ms(api.jobs.loop.wall_now() + 1h));
@@ -337,7 +340,8 @@ void add_rollout_routes(http::Router& router, const RolloutApi& api) {
                 {.summary = summary, .response = all}});
   };
   add_change("POST", "/pause", Rollout::State::paused, "rollout_paused", "Lets no further gateway apply its plan.");
-  add_change("POST", "/resume", Rollout::State::running, "rollout_resumed", "Continues a paused or stopped rollout.");
+  add_change("POST", "/resume", Rollout::State::running, "rollout_resumed",
+             "Continues a rollout, and tries its failed gateways again.");
   add_change("DELETE", "", Rollout::State::withdrawn, "rollout_withdrawn",
              "Ends the rollout of a group. Gateways keep their state.");
   // For `posthouse fleet upload`, which verifies the chunks. An empty piece completes the file.

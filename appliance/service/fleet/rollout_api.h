@@ -30,6 +30,8 @@ struct RolloutApi {
   Jobs jobs;
   std::function<const settings::Fleet&()> settings;
   std::function<UpdateFiles()> updates;
+  /// Returns receiver.peer.topics of this node for a gateway; empty: all.
+  std::function<std::vector<std::string>(const std::string& name)> granted_topics;
 };
 void add_rollout_routes(http::Router& router, const RolloutApi& api);
 

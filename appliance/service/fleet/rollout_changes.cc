@@ -12,6 +12,7 @@ namespace ph::fleet {
 namespace {
 
 constexpr size_t kPlansOfTransaction = table::kTransactionBytesMax / kPlanMax - 4;
+constexpr size_t kPlacesOfTransaction = table::kChangesMax - 1;  // and their rollout
 
 using Steps = std::deque<table::Plan>;
 
@@ -75,8 +76,8 @@ Result<bool> has_rollout(const table::TableStore& tables, const std::string& gro
   const auto now = decode_row<Rollout>(tables.find(kRolloutPrefix + group));
   if (!now && count_rows(tables, kRolloutPrefix) >= kGroupsMax)
     return fail(access::errors::full, "there are " + std::to_string(kGroupsMax) + " groups");
-  if (!now || now->serial < serial) return false;
-  if (now->serial == serial && now->state != Rollout::State::withdrawn) return true;
+  if (!now || std::max(now->serial, now->signed_again) < serial) return false;
+  if ((now->serial == serial || now->signed_again == serial) && now->state != Rollout::State::withdrawn) return true;
   return fail(access::errors::invalid, "the plans of group " + group + " were replaced or withdrawn; sign them again");
 }
 
@@ -166,31 +167,66 @@ Result<> add_kept_documents(const table::TableStore& tables, const Plan& plan, s
   return {};
 }
 
+/// A pipeline that signs each hour drops the line of the running plans from its record. So their latest signing is a
+/// base for later plans, too.
+table::Plan note_signing(const table::TableStore& tables, const GroupBundle& group) {
+  return [&tables, key = kRolloutPrefix + group.group, serial = group.serial,
+          content = group.content]() -> Result<table::Transaction> {
+    auto rollout = decode_row<Rollout>(tables.find(key));
+    if (!rollout || rollout->content != content)
+      return fail(access::errors::invalid, "another change of the rollout came between; sign the plans again");
+    rollout->signed_again = std::max(rollout->signed_again, serial);
+    return table::replace_row(tables, key, encode_row(*rollout));
+  };
+}
+
+/// Returns the gateways with plans of `serial` that have begun with the replaced rollout; those under way first.
+std::vector<std::string> exposed_gateways(const table::TableStore& tables, const std::string& group,
+                                          const Rollout& replaced, uint64_t serial) {
+  std::deque<std::string> out;
+  for_each_row<Place>(tables, place_key(group, {}), [&](const std::string& name, const Place& place) {
+    if (place.serial != replaced.serial || place.first) return;
+    if (decode_row<PlanRow>(tables.find(kPlanPrefix + name)).value_or(PlanRow{}).serial != serial) return;
+    if (is_under_way(place.phase)) out.push_front(name);
+    if (place.phase == Phase::done) out.push_back(name);
+  });
+  return {out.begin(), out.end()};
+}
+
 Result<> add_steps(table::TableStore& tables, GroupBundle group, const Base& base,
                    const std::function<bool(const std::string&)>& present, Endings& endings, Steps& steps) {
   PH_ASSIGN(const bool repeated, has_rollout(tables, group.group, group.serial));
   if (repeated) return {};
+  if (is_signed_again(tables, group)) {
+    steps.push_back(note_signing(tables, group));
+    return {};
+  }
   PH_ASSIGN(const Plan first, read_plan(group.plans.front()));
   endings.groups[group.group] = first.rollback ? Desired::End::rolled_back : Desired::End::replaced;
   uint32_t recent = 0;
+  uint32_t recent_new = 0;
   PlanRows rows;
   std::set<std::string> kept;  // documents that the bundle does not bring
   for (std::string& bytes : group.plans) {
     PH_ASSIGN(const Plan plan, read_plan(bytes));
     PH_TRY(check_newest(tables, plan.name, group.serial));
     PH_TRY(check_base(tables, plan.name, group.serial, base));
-    if (const auto kept_names = check_kept_names(course_of(tables, plan.name), plan); !kept_names)
+    const Course course = course_of(tables, plan.name);
+    if (const auto kept_names = check_kept_names(course, plan); !kept_names)
       return fail(access::errors::invalid, kept_names.error().detail);
     if (plan.rollback) PH_TRY(add_kept_documents(tables, plan, kept));
     endings.gateways.insert(plan.name);
-    recent += present(plan.name) ? 1 : 0;
+    if (present(plan.name)) ++(course.reported && course.reported->holdings.is_new ? recent_new : recent);
     const bool last = &bytes == &group.plans.back();
     rows.emplace_back(plan.name, PlanRow{group.group, group.serial, std::move(bytes)});
     if (rows.size() == kPlansOfTransaction || last)
       steps.emplace_back([&tables, base, part = std::exchange(rows, {})] { return put_plans(tables, part, base); });
   }
-  Rollout rollout = Rollout::begin(group.serial, group.rules, static_cast<uint32_t>(group.plans.size()), recent);
+  Rollout rollout = Rollout::begin(group.serial, group.rules, static_cast<uint32_t>(group.plans.size()),
+                                   recent > 0 ? recent : recent_new);
+  rollout.all_new = recent == 0;
   rollout.rollback = first.rollback;
+  rollout.content = group.content;
   rollout.documents.assign(kept.begin(), kept.end());
   for (const Document& document : group.documents) rollout.documents.push_back(document.digest);
   for (const PlanUpdate& update : first.updates) rollout.updates.push_back(update.digest);
@@ -198,13 +234,39 @@ Result<> add_steps(table::TableStore& tables, GroupBundle group, const Base& bas
                       documents = Documents{std::move(group.documents)}]() -> Result<table::Transaction> {
     PH_ASSIGN(const bool begun, has_rollout(tables, name, rollout.serial));
     if (begun) return table::Transaction{};
-    return table::replace_row(tables, kRolloutPrefix + name, encode_row(rollout))
+    // Read in the transaction, which is repeated if another manager has just paused the old rollout, or given a place.
+    Rollout next = rollout;
+    if (const auto replaced = decode_row<Rollout>(tables.find(kRolloutPrefix + name)))
+      next.succeed(*replaced, exposed_gateways(tables, name, *replaced, next.serial));
+    return table::replace_row(tables, kRolloutPrefix + name, encode_row(next))
         .put(kDocumentsPrefix + name, encode_row(documents));
   });
   return {};
 }
 
+/// Resumes the rollout, and makes as many failed gateways pending as fit into one transaction.
+table::Transaction resume_part(const table::TableStore& tables, const std::string& group, Rollout rollout) {
+  table::Transaction out;
+  rollout.resume();
+  for_each_row<Place>(tables, place_key(group, {}), [&](const std::string& name, Place& place) {
+    if (out.changes.size() < kPlacesOfTransaction && rollout.retry(place))
+      out.put(place_key(group, name), encode_row(place));
+  });
+  const std::string key = kRolloutPrefix + group;
+  out.expect(key, tables.revision_of(key)).put(key, encode_row(rollout));
+  return out;
+}
+
 }  // namespace
+
+bool is_signed_again(const table::TableStore& tables, const GroupBundle& group) {
+  const auto rollout = decode_row<Rollout>(tables.find(kRolloutPrefix + group.group));
+  if (!rollout || group.content.empty() || rollout->content != group.content) return false;
+  return std::ranges::none_of(group.plans, [&](const std::string& bytes) {
+    const Course course = course_of(tables, read_plan(bytes).value_or(Plan{}).name);
+    return course.needs_higher_serial() || (course.current && course.current->group != group.group);
+  });
+}
 
 Result<> check_base(const table::TableStore& tables, const std::string& name, uint64_t serial, const Base& base) {
   if (!base.recorded) return {};
@@ -214,6 +276,8 @@ Result<> check_base(const table::TableStore& tables, const std::string& name, ui
                             ? row->serial
                             : decode_row<Desired>(tables.find(kDesiredPrefix + name)).value_or(Desired{}).base;
   if (last == serial || !base.lacks(last)) return {};
+  const auto rollout = row ? decode_row<Rollout>(tables.find(kRolloutPrefix + row->group)) : std::nullopt;
+  if (rollout && rollout->serial == last && rollout->signed_again != 0 && !base.lacks(rollout->signed_again)) return {};
   return fail(access::errors::invalid,
               "the base of these plans is outdated: " + name + " has a plan that was signed at " + time_text(last) +
                   " in another copy of the directory. Fetch its changes with signed.txt and sign again, or replace "
@@ -240,13 +304,20 @@ void set_rollout_state(table::TableStore& tables, const std::string& group, Roll
   const auto plan = [&tables, group, state]() -> Result<table::Transaction> {
     auto rollout = decode_row<Rollout>(tables.find(kRolloutPrefix + group));
     if (!rollout || rollout->state == withdrawn) return fail(access::errors::not_found, "a rollout of group " + group);
-    if (state == running) rollout->resume();
+    if (state == running) return resume_part(tables, group, std::move(*rollout));
     if (state == paused && rollout->state == running) rollout->state = paused;
     if (state == withdrawn) rollout = Rollout{.serial = rollout->serial, .state = withdrawn, .waves = {Wave{}}};
     table::Transaction out = table::replace_row(tables, kRolloutPrefix + group, encode_row(*rollout));
     return state == withdrawn ? out.remove(kDocumentsPrefix + group) : out;
   };
-  if (state != withdrawn) return tables.update(plan, std::move(done));
+  if (state == paused) return tables.update(plan, std::move(done));
+  if (state == running) {
+    const auto rollout = decode_row<Rollout>(tables.find(kRolloutPrefix + group));
+    Steps parts;
+    for (size_t left = 1 + (rollout ? rollout->totals().failed / kPlacesOfTransaction : 0); left > 0; --left)
+      parts.emplace_back(plan);
+    return commit_in_order(tables, std::move(parts), std::move(done));
+  }
   Steps steps = retirement_steps(tables, {.groups = {{group, Desired::End::withdrawn}}}, UINT64_MAX);
   steps.emplace_back(plan);
   commit_in_order(tables, std::move(steps), then_remove_outdated(tables, std::move(done)));

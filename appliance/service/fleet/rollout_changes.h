@@ -16,10 +16,14 @@ inline constexpr size_t kGroupsMax = 1000;
 void begin_rollouts(table::TableStore& tables, Bundle bundle, std::function<bool(const std::string& name)> present,
                     table::Done done);
 
+/// Returns true if the rollout of the group has plans with this content, so that these would change nothing.
+bool is_signed_again(const table::TableStore& tables, const GroupBundle& group);
+
 /// Fails if the gateway's last plan is missing in the base of the plans with this serial.
 Result<> check_base(const table::TableStore& tables, const std::string& name, uint64_t serial, const Base& base);
 
-/// Pauses, resumes or withdraws a rollout. A withdrawn one keeps its serial, and its plans if it was completed.
+/// Pauses, resumes or withdraws a rollout. A resumed one tries its failed gateways again. A withdrawn one keeps its
+/// serial, and its plans if it was completed.
 void set_rollout_state(table::TableStore& tables, const std::string& group, Rollout::State state, table::Done done);
 
 /// Deletes the desired and the reported state of those gateways that are in no group.

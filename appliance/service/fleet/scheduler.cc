@@ -29,9 +29,10 @@ class Draft {
     if (reported_.contains(name)) course.reported = reported_.at(name);
     const std::optional<Reported> reported = course.reported;
     const Place place = current ? current->place : Place{};
+    const uint64_t canaries_until = current ? current->rollout.canaries_until : 0;
     Orders out = course.answer(progress, now_);
     if (course.reported != reported) reported_[name] = *course.reported;
-    if (current && current->place != place) {
+    if (current && (current->place != place || current->rollout.canaries_until != canaries_until)) {
       places_[key] = std::move(current->place);
       rollouts_[current->group] = std::move(current->rollout);
     }

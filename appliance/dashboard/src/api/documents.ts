@@ -745,6 +745,7 @@ export type Rollout = {
   failed: number;
   edited: number;
   unchanged: number;
+  completed: boolean;
   rollback: boolean;
   wave: number;
   waves: Wave[];
