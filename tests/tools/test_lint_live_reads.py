@@ -63,3 +63,13 @@ def test_nested_blocks_are_checked(refused):
     "assert server.lines()", "assert path.stat()", "assert settled(node)", "assert endless(node)", "assert ("])
 def test_other_assertions_pass(refused, rest):
     assert refused(f"wait_until(arrived)\n{rest}") == []
+
+
+def test_helpers_that_call_each_other_are_followed_once(tmp_path):
+    """There are 3 ** 40 chains of calls from the last helper to the first one."""
+    helpers = "".join(f"def step{number + 1}(): return {' + '.join(3 * [f'step{number}()'])}\n" for number in range(40))
+    (tmp_path / "tests").mkdir()
+    for first, faults in ("0", 0), ("node.status()", 1):
+        test = "def test_x():\n    wait_until(arrived)\n    assert step40()\n"
+        (tmp_path / "tests/test_x.py").write_text(f"def step0(): return {first}\n{helpers}{test}")
+        assert len(live_reads.check(tmp_path, ["tests/test_x.py"])) == faults

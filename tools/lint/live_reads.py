@@ -69,6 +69,17 @@ class Reads:
                 elif isinstance(node, ast.ImportFrom) and node.module:
                     source = f"tests/{node.module.replace('.', '/')}.py"
                     self.imports |= {(path, one.asname or one.name): (source, one.name) for one in node.names}
+        self.readers: set[ast.FunctionDef] = set()
+        self.find_readers()
+
+    def find_readers(self) -> None:
+        """Adds callers of readers until none is new. Following each chain of calls instead can take exponential time."""
+        defined = [(path, function) for (path, _), functions in self.functions.items() for function in functions]
+        bodies = [(path, function, calls(function)) for path, function in itertools.chain(defined, *self.methods.values())]
+        others = [body for body in bodies if not any(WAIT.fullmatch(name_of(one)) for one in body[2])]
+        while found := {function for path, function, made in others if any(self.is_read(path, one) for one in made)}:
+            self.readers |= found
+            others = [body for body in others if body[1] not in found]
 
     def callees(self, path: str, call: ast.Call) -> list[tuple[str, ast.FunctionDef]]:
         if isinstance(call.func, ast.Attribute):
@@ -78,7 +89,7 @@ class Reads:
         source, name = self.imports.get((path, name_of(call)), (path, name_of(call)))
         return [(source, function) for function in self.functions.get((source, name), [])]
 
-    def is_read(self, path: str, call: ast.Call, callers: tuple[ast.FunctionDef, ...] = ()) -> bool:
+    def is_read(self, path: str, call: ast.Call) -> bool:
         if WAIT.fullmatch(name_of(call)):
             return False
         if isinstance(call.func, ast.Attribute) and name_of(call) in READING_METHODS:
@@ -86,10 +97,7 @@ class Reads:
         if any(isinstance(one, ast.Constant) and one.value in READING_WORDS for one in call.args):
             return True
         callees = self.callees(path, call)
-        return bool(callees) and all(
-            function not in callers and not any(WAIT.fullmatch(name_of(one)) for one in calls(function))
-            and any(self.is_read(source, one, (*callers, function)) for one in calls(function))
-            for source, function in callees)
+        return bool(callees) and all(function in self.readers for _, function in callees)
 
 
 def check(root: pathlib.Path, names: list[str]) -> list[str]:
