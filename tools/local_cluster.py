@@ -79,7 +79,7 @@ class Supervisor:
         for node in self.cluster:
             state = "frozen" if node in self.frozen else "stopped"
             if node in active:
-                state = "peers: " + ", ".join(f"{peer['name']} {peer['state']}" for peer in node.view()["peers"])
+                state = "peers: " + ", ".join(sorted(f"{peer['name']} {peer['state']}" for peer in node.view()["peers"]))
                 state += "; no quorum" if self.cluster.etcd and not node.membership()["quorum"] else ""
             lines.append(f"{node.name}  {node.host}:{node.mqtt_port}  {state}")
         cuts = sorted(self.cluster.namespaces.cuts) if self.cluster.namespaces else []

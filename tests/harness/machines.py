@@ -1,8 +1,8 @@
 """Machines with the layout of the Debian package, for the commands of the manual. Needs root.
 
 Each machine has its own namespaces for network, mounts and host name, and all are joined by a bridge that leads nowhere else. Its
-/etc is an overlay; /var/lib, /var/spool, /srv and /run are empty. Two programs are replaced: `ssh` enters the namespaces of the
-named machine, and `systemctl` runs the node through unit_runner.py and notes the requests for other units.
+/etc is an overlay; /var/lib, /var/log, /var/spool, /srv and /run are empty. Two programs are replaced: `ssh` enters the
+namespaces of the named machine, and `systemctl` runs the node through unit_runner.py and notes requests for other units.
 """
 import os
 import pathlib
@@ -57,9 +57,10 @@ INSTALL = f"""
 mount -t tmpfs layers ../layers
 mkdir ../layers/etc ../layers/etc.work ../layers/doc
 mount -t overlay etc -o lowerdir=/etc,upperdir=$PWD/../layers/etc,workdir=$PWD/../layers/etc.work /etc
-for folder in /var/lib /var/spool /srv /run /usr/share/doc; do mount -t tmpfs -o mode=755 empty $folder; done
+for folder in /var/lib /var/log /var/spool /srv /run /usr/share/doc; do mount -t tmpfs -o mode=755 empty $folder; done
 mount -t tmpfs empty /dev/shm
-rm -rf /etc/hosts /etc/posthouse /etc/mosquitto
+rm -rf /etc/hosts /etc/resolv.conf /etc/posthouse /etc/mosquitto
+echo nameserver 127.0.0.1 >/etc/resolv.conf
 ln -s "$SITE/hosts" /etc/hosts
 systemd-sysusers {TREE}/firmware/sysusers.d/posthouse.conf
 systemd-tmpfiles --create {TREE}/firmware/tmpfiles.d/posthouse.conf
@@ -99,11 +100,16 @@ class Machine:
         assert done.returncode == 0, f"{script}\n{done.stdout}\n{done.stderr}"
         return done.stdout
 
-    def serve(self, command, port):
-        """Starts a server that ends with the site, and waits until it listens."""
+    def start(self, command):
+        """Starts a program that ends with the site, and returns its process."""
         with open(self.folder / "servers.log", "ab") as log:
-            self.site.processes.append(subprocess.Popen(self.command("exec " + command), env=self.site.environment,
+            self.site.processes.append(subprocess.Popen(self.command("umask 027; exec " + command), env=self.site.environment,
                                                         stdin=subprocess.DEVNULL, stdout=log, stderr=log))
+        return self.site.processes[-1]
+
+    def serve(self, command, port):
+        """Starts a server, and waits until it listens."""
+        self.start(command)
         wait_for_step(lambda: self.run(f"ss -Hltn sport = :{port}"), 60, (self.folder / "servers.log").read_text, step=0.2)
 
     def write(self, path, text):
