@@ -18,6 +18,8 @@ def install(reader, site):
 def appliance(reader, site):
     operator = reader.on(site["operator"])
     operator.write(".ssh/id_ed25519.pub", ANNA + "\n")
+    operator.write("build/image/posthouse_VERSION_x86-64.qcow2", "")
+    operator.run("mkdir -p /var/lib/libvirt/images")
     reader.until("users generate")
     seed = {name: operator.run(f"cat {name}") for name in ("meta-data", "user-data")}
     gw = Appliance(site, "fra", {**seed, "posthouse.toml": (SYSTEM / "posthouse/settings/posthouse.toml").read_text()})
