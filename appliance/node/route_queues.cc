@@ -4,6 +4,7 @@
 
 #include "base/hash.h"
 #include "base/limits.h"
+#include "base/log.h"
 #include "base/release_features.h"
 #include "core/settings/inputs.h"
 #include "core/settings/spool_copies.h"
@@ -12,6 +13,8 @@
 #include "service/bridge/options.h"
 #include "service/link/pending_far_acks.h"
 #include "store/spool/handover.h"
+#include "store/spool/parked_logs.h"
+#include "store/spool/segment_format.h"
 #include "store/tally/spool_counts.h"
 
 namespace ph::node {
@@ -92,6 +95,19 @@ bool keeps_letters(const spool::ParkedQueues& queues) {
          });
 }
 
+/// The same for a log that is not open, and for its parked logs.
+Result<bool> stores_letters(port::KeyedStore& store, const std::string& log) {
+  PH_ASSIGN(auto logs, spool::parked_logs(store, log));
+  logs.try_emplace(log);
+  bool found = false;
+  for (const auto& [name, entry] : logs)
+    PH_TRY(store.scan(spool::store_prefix(name), [&found](ByteView key, ByteView) {
+      found = found || key.contains("/dead/");
+      return !found;
+    }));
+  return found;
+}
+
 }  // namespace
 
 bool hashes_lines(const settings::Settings& settings, const std::string& target) {
@@ -141,6 +157,7 @@ Result<std::unique_ptr<RouteQueues>> RouteQueues::open(const settings::Settings&
     if (u.protocol == settings::Protocol::mqtt) PH_TRY(out->open_received(u));
   PH_TRY(out->open_moved());
   PH_ASSIGN(out->orphans_, spool::find_orphans(ports.files, ports.store, out->directory_, out->known_));
+  PH_TRY(out->remove_delivered());
   PH_TRY(omit_unawaited(out->orphans_, settings, ports.store));
   PH_TRY(connect_removed_routes(settings, out->orphans_, ports.store, books));
   return out;
@@ -331,6 +348,29 @@ Result<> RouteQueues::open_moved() {
         if (later->target() == r.target) made->order.precede(later->order);
       moved.sources.push_back(std::move(made));
     }
+  }
+  return {};
+}
+
+/// Removes the logs of removed routes, and of their retries, in which nothing waits for a target or a sender. A folder
+/// with other files than segments stays, because those may be the evidence of damage.
+Result<> RouteQueues::remove_delivered() {
+  const auto entries = ports_.files.list(directory_);
+  if (!entries && entries.error().code == port::file_errors::not_found) return {};
+  if (!entries) return std::unexpected(entries.error());
+  const auto is_segment = [](const port::DirectoryEntry& e) { return spool::parse_segment_name(e.name).has_value(); };
+  for (const port::DirectoryEntry& e : *entries) {
+    const auto is_of_log = [&](const spool::Orphan& orphan) { return spool::main_log_of(orphan.route) == e.name; };
+    if (known_.contains(e.name) || spool::main_log_of(e.name) != e.name || std::ranges::any_of(orphans_, is_of_log) ||
+        std::ranges::count(settings_.routes, e.name, &settings::Route::name) > 0 ||
+        relay::PendingFarAcks::first_awaited(ports_.store, e.name, 0) != UINT64_MAX ||
+        stores_letters(ports_.store, e.name).value_or(true))
+      continue;
+    const std::string folder = directory_ + "/" + e.name;
+    if (const auto names = ports_.files.list(folder); !names || !std::ranges::all_of(*names, is_segment)) continue;
+    Result<> removed = spool::remove_log(ports_.files, ports_.store, e.name, folder);
+    if (removed) removed = relay::PendingFarAcks::forget(ports_.store, e.name);
+    if (!removed) log_warn("spool_not_removed", {{"spool", e.name}, {"error", removed.error().to_string()}});
   }
   return {};
 }

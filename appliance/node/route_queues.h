@@ -98,6 +98,7 @@ class RouteQueues {
   Result<RetryQueue> open_queue(const std::string& log, spool::SegmentLogOptions options, const std::string& route,
                                 const std::string& target, bool wants_far);
   Result<> open_moved();
+  Result<> remove_delivered();
   Result<std::unique_ptr<spool::SegmentLog>> open_log(const std::string& name, spool::SegmentLogOptions options = {});
   Result<std::unique_ptr<spool::ParkingSource>> open_source(spool::LogSourceOptions options, spool::SegmentLog& log,
                                                             spool::LogRetention& retention);

@@ -71,3 +71,25 @@ def test_a_reload_names_its_error_when_the_previous_settings_fail_too(net):
     (edge.source_dir / "foreign").rename(edge.source_dir / ".posthouse")
     wait_until(lambda: edge.status()["routes"], 30, "the previous settings are in use again")
     edge.stop()
+
+
+def test_a_removed_route_leaves_no_folder_unless_its_events_wait(net):
+    far = net.receiver("far")
+    kept = [{"name": "all", "to": ["files"]}]
+    routes = [{"name": f"route_{to}", "topics": [f"{to}/#"], "to": [to]} for to in ("files", "far", "away")]
+    upstreams = {"far": [far.link], "away": [f"127.0.0.1:{net.ports.take()}"]}
+    edge = net.node("edge", receiver={"link": None}, listener=True, upstreams=upstreams, routes=routes + kept)
+    net.start()
+    client = mqtt.Client(edge.mqtt_port, "publisher")
+    for turn in (1, 2):
+        for to in ("files", "far", "away"):
+            client.publish(f"{to}/x", b"%d" % turn, 1)
+        wait_until(lambda: all(len(readers.lines_so_far(node.events_dir, name)) == turn and edge.route(name)["queued"] == 0
+                               for node, name in ((edge, "route_files"), (far, "route_far"))), 30)
+        reload(edge, {**edge.tables, "route": kept})
+        assert [path.name for path in (edge.data / "spool").iterdir() if "route_" in path.name] == ["route_away"]
+        reload(edge, {**edge.tables, "route": routes + kept})
+    assert edge.route("route_away")["queued"] == 2
+    edge.balanced()
+    assert not {alarm["code"] for alarm in edge.status()["alarms"]} - {"route_stalled", "upstream_unreachable"}
+    client.close()
