@@ -6,6 +6,7 @@ import pytest
 
 from harness import mqtt
 from harness.appending import alarms, append, audited, text_of, wait_total
+from harness.forms import long_form
 from harness.output_servers import DENYING, SERVERS, line, wait_arrived
 from harness.reloads import reload
 from harness.waiting import eventually, holds_for, wait_until
@@ -127,6 +128,33 @@ def test_many_denied_categories_stop_no_other(net, server):
     wait_held(server, relay, len(denied))
     server.allow("denied37")
     wait_arrived(server, "denied37", denied["denied37"], relay)
+
+
+@long_form
+@pytest.mark.parametrize("server", ["http"], indirect=True)
+def test_more_denied_categories_than_queues_stop_no_other(net, server):
+    """The backlog of the last ones exceeds the memory of the output."""
+    edge, relay = path_to(net, server, "spool")
+    names = [f"denied{number}" for number in range(270)]
+    denied = {category: write(edge, category, range(3)) for category in names[:256]}
+    for category in names:
+        server.deny(category)
+    server.start()
+    net.start()
+    wait_until(lambda: len(list(relay.data.glob("spool/all~p*"))) == 256, 90, relay.status)
+    denied |= {category: write(edge, category, range(550), "x" * 10_000) for category in names[256:]}
+    wait_total(relay, "in", sum(map(len, denied.values())), 60)
+    good = write(edge, "good", range(300))
+    wait_arrived(server, "good", good, relay)
+    wait_total(relay, "delivered", len(good), 60)
+    for category in names:
+        server.allow(category)
+    for category in names[250:]:
+        denied[category] += write(edge, category, [1000])
+    wait_total(relay, "delivered", len(good) + sum(map(len, denied.values())), 120)
+    for category in (names[0], names[255], names[256], names[263], names[-1]):
+        assert server.lines(category) == denied[category], category
+    audited(relay)
 
 
 @pytest.mark.parametrize("server", ["http", "kafka", "silent_kafka", "mqtt"], indirect=True)

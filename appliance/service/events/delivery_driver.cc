@@ -33,6 +33,11 @@ uint64_t request_events_max(const DeliveryOptions& options, const DeliveryProtoc
   return traits.wraps_events ? post::wrapped_events_max(options.batch_bytes) : UINT64_MAX;
 }
 
+bool crowded(DeliveryQueue& queue) {
+  return queue.batches().unsettled() >= post::BatchQueue::kUnsettledMax / 4 ||
+         queue.batches().bytes() >= DeliveryQueue::kHeldBytesMax / 2;
+}
+
 /// Makes dead letters of the events that exceed the limit, and removes them. Some servers answer such an event by
 /// closing the connection, which looks like an outage, and would hold up all later events.
 void reject_oversized(post::Request& request, size_t bytes_max, post::Batch& batch, DeliveryQueue& queue) {
@@ -75,8 +80,10 @@ DeliveryDriver::DeliveryDriver(DeliveryOptions options, std::unique_ptr<Delivery
 }
 
 void DeliveryDriver::start() {
-  for (port::EventSource* source : sources_)
+  for (port::EventSource* source : sources_) {
     queues_.push_back(std::make_unique<DeliveryQueue>(options_, *protocol_, *source, obsolete_));
+    shared_.emplace_back(*source);
+  }
   restore();
   pump_.start();
 }
@@ -147,17 +154,12 @@ void DeliveryDriver::pump() {
   if (options_.rate(loop_.wall_now()) == 0U) {  // a pause in the schedule
     due = now + 10s;
   } else if (!finishing_) {
-    DeliveryQueue::Wanted wanted;
-    if (tend_lanes())
-      wanted = [this, now](const std::string& destination) {
-        const auto lane = lanes_.find(destination);
-        return lane == lanes_.end() || lane->second.wants_events(now);
-      };
+    const bool blocked = tend_lanes();
     dispatch();
     const std::vector<bool> room = rooms();
     for (size_t source = 0; source < queues_.size(); ++source) {
       DeliveryQueue& queue = *queues_[source];
-      if (queue.pull(wanted, room[source])) pump_.soon();
+      if (pull(source, blocked, room[source])) pump_.soon();
       if (post::Batch* const batch = room[source] ? queue.take() : nullptr) begin(source, *batch);
       queue.settle();
       due = std::min(due, queue.due(room[source]));
@@ -172,16 +174,30 @@ void DeliveryDriver::pump() {
   pump_.at(std::max(due, now + 1ms));
 }
 
+void DeliveryDriver::find_stuck_queues() {
+  for (SharedParking& shared : shared_) {
+    shared.look();
+    shared.stuck = false;
+  }
+  if (std::ranges::none_of(shared_, [](const SharedParking& shared) { return shared.stream().has_value(); })) return;
+  for (const auto& [destination, lane] : lanes_) {
+    if (lane.wants_events(loop_.now())) continue;
+    for (const post::Post& post : lane.posts())
+      if (SharedParking& shared = shared_[post.batch->source]; shared.stream() == post.stream()) shared.stuck = true;
+  }
+}
+
 /// Returns true if a lane is blocked or denied.
 bool DeliveryDriver::tend_lanes() {
   const Instant now = loop_.now();
   std::erase_if(lanes_, [this](const auto& lane) {
     return lane.second.empty() && (lane.second.healthy() || lanes_.size() > kLanesKept);
   });
+  find_stuck_queues();
   bool blocked = false;
   for (auto& [destination, lane] : lanes_) {
     if (!lane.empty() && protocol_->stalls(destination)) lane.note_stall();
-    if (!destination.empty() && !lane.empty()) park(destination, lane);
+    if (!destination.empty() && !lane.empty()) park(lane);
     lane.hold_back();
     blocked |= lane.blocked(now) || lane.denied();
   }
@@ -189,31 +205,55 @@ bool DeliveryDriver::tend_lanes() {
 }
 
 /// Moves the events of a blocked destination out of their spool, and keeps later events behind parked ones.
-void DeliveryDriver::park(const std::string& destination, post::Lane& lane) {
+void DeliveryDriver::park(post::Lane& lane) {
   const Instant now = loop_.now();
-  const auto crowded = [](const auto& queue) {
-    return queue->batches().unsettled() >= post::BatchQueue::kUnsettledMax / 4 ||
-           queue->batches().bytes() >= DeliveryQueue::kHeldBytesMax / 2;
-  };
   const bool blocked = lane.blocked(now);
-  const bool due = blocked && (lane.wants_parking(now) || std::ranges::any_of(queues_, crowded));
+  const bool due =
+      blocked && (lane.wants_parking(now) || std::ranges::any_of(queues_, [](const auto& q) { return crowded(*q); }));
   // A request in flight could fail after later events have been parked, so the first ones of a source leave together.
   std::set<size_t> in_flight;
   for (const post::Post& post : lane.posts())
     if (due && post.call != 0) in_flight.insert(post.batch->source);
   lane.offer(due && in_flight.empty(), [&](post::Post& post) {
     const bool begins = due && (in_flight.empty() || (!lane.searches() && !in_flight.contains(post.batch->source)));
-    const auto& queue = queues_[post.batch->source];
-    const auto parked = queue->source().parked(destination);
-    post.behind_parked = parked && parked->stream != post.stream();
-    if (!(parked ? post.behind_parked && (blocked || parked->bytes > kCatchUpBytes || crowded(queue)) : begins))
-      return false;
-    if (!queue->park(*post.batch, post.request)) return false;
-    if (!parked)
-      log_warn("events_parked",
-               {{"upstream", options_.name}, {"route", queue->source().route()}, {"destination", destination}});
-    return true;
+    return park(post, begins, blocked);
   });
+}
+
+/// Returns true if the events of a request have left for a parked queue. `begins`: also if its destination has none.
+bool DeliveryDriver::park(post::Post& post, bool begins, bool blocked) {
+  DeliveryQueue& queue = *queues_[post.batch->source];
+  SharedParking& shared = shared_[post.batch->source];
+  const std::string& destination = post.request.destination;
+  const auto own = queue.source().parked(destination);
+  const bool shares = !own && shared.has(destination);
+  const auto parked = shares ? queue.source().parked(SharedParking::kName) : own;
+  post.behind_parked = parked && parked->stream != post.stream() && shared.stream() != post.stream();
+  const bool waits_long = blocked || (shares && shared.stuck) || (parked && parked->bytes > kCatchUpBytes);
+  if (!(parked ? post.behind_parked && (waits_long || crowded(queue)) : begins)) return false;
+  if (shares || !queue.park(*post.batch, post.request)) {
+    if (own || !queue.park(*post.batch, {.destination = SharedParking::kName, .pieces = post.request.pieces}))
+      return false;
+    shared.add(destination);
+  }
+  if (!parked)
+    log_warn("events_parked",
+             {{"upstream", options_.name}, {"route", queue.source().route()}, {"destination", destination}});
+  return true;
+}
+
+/// As DeliveryQueue::pull(). `blocked`: a lane may want no events.
+bool DeliveryDriver::pull(size_t source, bool blocked, bool room) {
+  DeliveryQueue& queue = *queues_[source];
+  if (!blocked) return queue.pull({}, room);
+  const SharedParking& shared = shared_[source];
+  if (const auto stream = shared.stream(); stream && shared.stuck) queue.pause(*stream, SharedParking::kName);
+  const auto wanted = [this, &shared, now = loop_.now()](const std::string& destination) {
+    if (shared.stuck && destination == SharedParking::kName) return false;
+    const auto lane = lanes_.find(destination);
+    return lane == lanes_.end() || lane->second.wants_events(now);
+  };
+  return queue.pull(wanted, room);
 }
 
 /// Returns for each source whether it has room for another batch: one more than can be sent, beside failing ones,
@@ -272,6 +312,11 @@ void DeliveryDriver::begin(size_t source, post::Batch& batch) {
       for (post::Request& part : parts)
         lane.add(batch, std::move(part), repeated == events, loop_.now(), parts.size() > 1);
     };
+    if (const auto stream = shared_[source].stream()) {
+      const post::Request of_shared = post::extract(request, *stream);
+      if (of_shared.events > 0) shared_[source].add(request.destination);  // a restart has forgotten it
+      add(of_shared);
+    }
     if (const auto parked = queue.source().parked(request.destination)) add(post::extract(request, parked->stream));
     while (context_.order == post::Order::stream && request.events > 0)
       add(post::extract(request, request.pieces.front().entry->stream));

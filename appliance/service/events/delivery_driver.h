@@ -13,6 +13,7 @@
 #include "core/delivery/request_size.h"
 #include "service/events/delivery_queue.h"
 #include "service/events/pump.h"
+#include "service/events/shared_parking.h"
 #include "store/commit/committer.h"
 
 namespace ph::relay {
@@ -48,8 +49,11 @@ class DeliveryDriver final : public UpstreamOutput {
   void share_discarded(const Call& call, uint64_t discarded);
   void learn_size(const Call& call, post::Outcome outcome);
   void judge_server(size_t index, post::Lane::Verdict verdict, const post::Answer& answer);
+  void find_stuck_queues();
   bool tend_lanes();
-  void park(const std::string& destination, post::Lane& lane);
+  void park(post::Lane& lane);
+  bool park(post::Post& post, bool begins, bool blocked);
+  bool pull(size_t source, bool blocked, bool room);
   std::vector<bool> rooms();
   void begin(size_t source, post::Batch& batch);
   std::vector<post::Request> parts_of(const post::Batch& batch, const post::Request& request) const;
@@ -66,6 +70,7 @@ class DeliveryDriver final : public UpstreamOutput {
   const std::vector<port::EventSource*> sources_;
   port::WriteBatch obsolete_;  // removes store entries with the next write
   std::vector<std::unique_ptr<DeliveryQueue>> queues_;
+  std::vector<SharedParking> shared_;  // of each queue
   post::LaneContext context_;
   post::RefusedSize refused_size_;
   Lanes lanes_;

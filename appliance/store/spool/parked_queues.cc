@@ -176,7 +176,7 @@ bool ParkedQueues::settled_below(LogSource& source, uint64_t end) {
 }
 
 ParkedQueues::Queue* ParkedQueues::add(const std::string& destination) {
-  // An MQTT upstream can have thousands of denied topics. Those above the limit share the queue "#".
+  // A server can refuse thousands of destinations. Those above the limit share the queue "#".
   if (queues_.size() >= kQueuesMax && destination != "#") {
     if (!std::exchange(limit_logged_, true))
       log_warn("spool_parked_limit", {{"route", options_.route}, {"target", options_.target}, {"queues", kQueuesMax}});
