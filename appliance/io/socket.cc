@@ -440,9 +440,11 @@ void Socket::wait_writable() {
 }
 
 /// Returns a number that increases while the peer takes output. A Unix socket has a small kernel buffer, so the bytes
-/// that it took are a good measure.
+/// that it took are a good measure. A server that closes its window and keeps talking has asked this node to wait, as
+/// a receiver without memory does; the timeouts of the protocol decide then.
 uint64_t Socket::output_progress() const {
-  return peer_.user ? output_->consumed() : bytes_acked();
+  if (peer_.user) return output_->consumed();
+  return bytes_acked() + (listener_ ? 0 : tcp_bytes_received_at_rest(descriptor_));
 }
 
 void Socket::watch_output() {

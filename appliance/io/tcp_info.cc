@@ -22,6 +22,11 @@ uint64_t tcp_bytes_acked(int descriptor) {
   return info_of(descriptor).tcpi_bytes_acked;
 }
 
+uint64_t tcp_bytes_received_at_rest(int descriptor) {
+  const tcp_info info = info_of(descriptor);
+  return info.tcpi_unacked == 0 ? info.tcpi_bytes_received : 0;
+}
+
 uint32_t tcp_accept_queue(int descriptor) {
   return info_of(descriptor).tcpi_unacked;  // the meaning of this field for a listening socket
 }
