@@ -128,7 +128,8 @@ void Framer::take(ByteView bytes, bool complete, const Receiver& to) {
   const size_t next = pass_pieces(bytes, passed_, complete, size_max_, to);
   passed_ = complete ? 0 : std::min(next, context_size(size_max_));
   held_.erase(0, complete ? held_.size() : next - passed_);
-  if (held_.capacity() > 2 * std::max(size_max_, held_.size())) held_.shrink_to_fit();
+  constexpr size_t kIdleBytes = 4096;  // each connection keeps this much
+  if (held_.capacity() > 2 * std::max(complete ? kIdleBytes : size_max_, held_.size())) held_.shrink_to_fit();
   if (!complete) return;
   state_ = State::between;
 }

@@ -37,6 +37,8 @@ class Framer {
   explicit Framer(size_t size_max) : size_max_(size_max) {}
 
   void feed(ByteView bytes, const Receiver& to);
+  /// Returns the bytes that it holds of the incomplete message.
+  size_t held() const { return held_.size(); }
   /// Returns true while bytes of a message with a length are missing.
   bool lacks_bytes() const { return state_ == State::counted; }
   /// Returns true if the last bytes are a zero that may end a message, and too few others to show it.

@@ -1,6 +1,7 @@
 #include "service/syslog/syslog_server.h"
 
 #include <array>
+#include <list>
 #include <map>
 
 #include "base/log.h"
@@ -105,6 +106,7 @@ class SyslogServer final : public LineServer {
         loop_(context.loop),
         allowed_(context.settings),
         line_max_(context.settings.line_max.value_or(Bytes{}).value),
+        long_bytes_max_(std::max<size_t>(context.settings.memory_max.value, kLongMessagesMin * line_max_)),
         intake_(context, std::move(category)) {}
   ~SyslogServer() override { *alive_ = false; }
 
@@ -158,6 +160,9 @@ class SyslogServer final : public LineServer {
   }
 
  private:
+  static constexpr size_t kLongBytes = 64UL * 1024;  // an incomplete message up to this size costs no connection
+  static constexpr size_t kLongMessagesMin = 32;
+
   class Session final : public port::ConnectionHandler {
    public:
     Session(SyslogServer& server, uint64_t number, std::unique_ptr<port::Connection> connection)
@@ -169,13 +174,15 @@ class SyslogServer final : public LineServer {
       if (server_.paused_all_ || !has_room()) pause();
     }
     port::Consumed on_data(port::Connection& connection, ByteView bytes) override {
-      if (bytes.empty()) return {};
+      if (bytes.empty() || ended_) return {bytes.size(), 0};
       if (!spoke_ && refuses_protocol(bytes)) return {bytes.size(), 0};
       framer_.feed(spoke_ ? bytes : without_proxy_header(bytes), take_);
       if (!std::exchange(spoke_, true) && !connection.authenticated(connection.peer().certificate_name))
         connection.close(Duration::zero());
       if (!sender_.held_in.empty() || !has_room()) pause();
       await_pause_behind_zero();
+      note_long_message();
+      server_.end_stalled_messages();
       server_.after_read(number_);
       return {bytes.size(), 0};
     }
@@ -194,20 +201,39 @@ class SyslogServer final : public LineServer {
         log_warn("syslog_message_cut", {{"input", server_.name_}, {"peer", address_}});
       }
       framer_.finish(take_);
+      note_long_message();
+    }
+    bool paused() const { return paused_; }
+    /// Stores the incomplete message as if its sender had left.
+    void end_stalled() {
+      log_warn("syslog_message_stalled", {{"input", server_.name_}, {"peer", address_}});
+      if (!framer_.lacks_bytes()) ++server_.gate_.counters().cut;
+      finish();
+      ended_ = true;
+      connection_->close(Duration::zero());
     }
     void pause() {
-      server_.paused_some_ = true;
+      server_.paused_some_ = paused_ = true;
       if (!ended_) connection_->pause_reading(true);
     }
     void resume() {
       if (!sender_.held_in.empty() && server_.gate_.holds(sender_.held_in)) return pause();
       sender_.held_in.clear();
       if (!has_room()) return pause();
+      paused_ = false;
       if (!ended_) connection_->pause_reading(false);
     }
 
    private:
     bool has_room() const { return server_.gate_.has_room(address_); }
+
+    void note_long_message() {
+      if (long_bytes_ > 0) server_.long_messages_.erase(long_place_);
+      server_.long_bytes_ -= long_bytes_;
+      long_bytes_ = framer_.held() > kLongBytes ? framer_.held() : 0;
+      server_.long_bytes_ += long_bytes_;
+      if (long_bytes_ > 0) long_place_ = server_.long_messages_.insert(server_.long_messages_.end(), this);
+    }
 
     /// Python's handler ends each message with a zero byte, and other senders have that byte within their lines.
     void await_pause_behind_zero() {
@@ -217,6 +243,7 @@ class SyslogServer final : public LineServer {
       if (!pause_timer_) pause_timer_ = server_.loop_.make_timer();
       pause_timer_->start(kPause, [this] {
         framer_.end_at_zero(take_);
+        note_long_message();
         server_.after_read(number_);
       });
     }
@@ -250,6 +277,9 @@ class SyslogServer final : public LineServer {
     SyslogIntake::Sender sender_;
     const syslog::Framer::Receiver take_ = [this](const syslog::Piece& piece) { server_.intake_.take(piece, sender_); };
     std::unique_ptr<port::Timer> pause_timer_;
+    size_t long_bytes_ = 0;  // its part of those of the server
+    std::list<Session*>::iterator long_place_;
+    bool paused_ = false;
     bool spoke_ = false;
     bool ended_ = false;
   };
@@ -265,6 +295,13 @@ class SyslogServer final : public LineServer {
     if (!admits(connection->peer().address)) return nullptr;
     ++accepted_;
     return (sessions_[accepted_] = std::make_unique<Session>(*this, accepted_, std::move(connection))).get();
+  }
+
+  /// A pause would free no memory, and the rest of a message must not begin a new one, because masks could miss a
+  /// secret at the cut. So the connection that has been silent for longest is ended, unless this node has paused it.
+  void end_stalled_messages() {
+    for (auto it = long_messages_.begin(); long_bytes_ > long_bytes_max_ && std::next(it) != long_messages_.end();)
+      if (Session* const session = *it++; !session->paused()) session->end_stalled();
   }
 
   void after_read(uint64_t session) {
@@ -286,6 +323,9 @@ class SyslogServer final : public LineServer {
   port::Loop& loop_;
   const AllowedSenders allowed_;
   const size_t line_max_;
+  const size_t long_bytes_max_;
+  size_t long_bytes_ = 0;              // of incomplete messages above kLongBytes
+  std::list<Session*> long_messages_;  // in the order of their last read
   SyslogIntake intake_;
   std::map<uint64_t, std::unique_ptr<Session>> sessions_;  // in the order of arrival
   uint64_t accepted_ = 0;
