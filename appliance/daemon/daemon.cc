@@ -172,6 +172,7 @@ Result<> Daemon::open_ports() {
     return std::make_unique<io::TlsSignatures>(std::move(tls));
   };
   ports_->kafka = &kafka_;
+  ports_->input_lanes = {nullptr, &input_lanes_.front(), &input_lanes_.back()};
   ports_->source_files = &guarded_.sources;
   ports_->cluster_host = cluster_host_.get();
   if (node::needs_broker(*settings_)) open_broker_ports();

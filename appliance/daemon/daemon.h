@@ -5,6 +5,7 @@
 // disk; the broker has a loop and a thread for each worker, and in a cluster for the hub.
 #pragma once
 
+#include <array>
 #include <functional>
 #include <map>
 #include <memory>
@@ -17,6 +18,7 @@
 #include "daemon/api.h"
 #include "daemon/compaction.h"
 #include "daemon/fleet.h"
+#include "daemon/lazy_jobs.h"
 #include "daemon/monitor.h"
 #include "daemon/tls_contexts.h"
 #include "host/notify.h"
@@ -36,6 +38,8 @@
 #include "node/ports.h"
 
 namespace ph {
+
+inline constexpr size_t kInputJobsMax = 1024;  // an input has one job in each lane
 
 /// Returns the properties of this machine and process.
 node::Machine this_machine(port::Files& files);
@@ -121,6 +125,7 @@ class Daemon {
   TlsContexts tls_;
   std::vector<std::unique_ptr<io::IoLoop>> worker_loops_;  // in a cluster, the last one is that of the hub
   std::unique_ptr<io::IoJobPool> jobs_;                    // answers to the loops: it ends before they do
+  std::array<LazyJobs, 2> input_lanes_{LazyJobs(kInputJobsMax), LazyJobs(kInputJobsMax)};  // likewise
   std::unique_ptr<StoreCompaction> compaction_;
   std::unique_ptr<node::Assembly> assembly_;
   std::vector<std::thread> worker_threads_;

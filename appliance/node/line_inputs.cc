@@ -86,7 +86,7 @@ class TableInput final : public relay::Input {
       const auto* const protocol =
           std::ranges::find_if(kLineProtocols, [this](const auto& row) { return row.first == table_.protocol; });
       auto server = protocol->second({running.settings, running.material, *running.gate, ports_.loop, ports_.network,
-                                      ports_.store, committer_, ports_.crypto});
+                                      ports_.store, committer_, ports_.crypto, ports_.input_lanes});
       if (!server) server.error().detail = fmt::format("input {}: {}", table_.name, server.error().detail);
       PH_ASSIGN(running.server, std::move(server));
     }

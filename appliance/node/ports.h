@@ -92,6 +92,7 @@ struct Ports {
   DataLevel data_level = kCurrentLevel;       // at the start; Storage has the present one
   /// Null: the node neither signs nor checks the statements of origins.
   std::function<std::unique_ptr<port::Signatures>(std::shared_ptr<port::TlsContext>)> make_signatures{};
+  relay::LaneThreads input_lanes{};  // they end before the loop
 };
 
 }  // namespace ph::node

@@ -86,7 +86,8 @@ Result<std::unique_ptr<Receiver>> Receiver::open(const ReceiverContext& context)
                                       .files = context.files,
                                       .filters = context.filters,
                                       .disk = ports.disk,
-                                      .dead_letters = context.storage.dead_letters()};
+                                      .dead_letters = context.storage.dead_letters(),
+                                      .lanes = ports.input_lanes};
   std::unique_ptr<Receiver> out(new Receiver);
   if (context.settings.receiver && !context.settings.receiver->link.empty()) {
     PH_ASSIGN(auto link,

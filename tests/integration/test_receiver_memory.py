@@ -1,5 +1,7 @@
 """The memory of a receiver has one limit for all its senders, and every sender makes progress
 (core/link/docs/credit.md)."""
+import base64
+import os
 import resource
 import struct
 import time
@@ -85,23 +87,25 @@ def test_a_line_that_no_credit_holds_goes_through(net):
     net.stop()
 
 
-def test_half_a_frame_does_not_keep_the_others_out_for_ever(net):
-    """A peer announces a frame as large as the budget and falls silent."""
+def test_a_frame_that_stands_still_gives_its_memory_to_one_that_waits(net):
+    """Each frame is larger than the budget, so only one may arrive at a time."""
     far = net.receiver("far", memory_max="1MiB")
-    edge = net.edge("edge", [far])
+    edge = net.edge("edge", [far], agent={"line_max": "4MiB"})
     net.start()
     half = link.Peer.resumed(far.link_port)
-    half.send(struct.pack("<IBBHI", MIB, 1, link.EVENTS, 0, 0) + b"x" * 5000)
-    wait_until(lambda: counted(far, "memory_bytes") >= MIB, 10)
-    writers.append_lines(edge.source_dir / "clicks/1.log", "s", 0, 100)
-    wait_until(lambda: far.total("delivered") == 100, 90, lambda: far.status()["receiver"])
+    half.send(struct.pack("<IBBHI", 15 * MIB, 1, link.EVENTS, 0, 0) + b"x" * 14 * MIB)
+    source = edge.source_dir / "clicks/1.log"
+    source.parent.mkdir(parents=True, exist_ok=True)
+    line = base64.b64encode(os.urandom(3 * MIB // 4 * 3))  # the link would compress a run
+    source.write_bytes(line + b"\n")
+    wait_until(lambda: far.total("delivered") == 1, 60, lambda: far.status()["receiver"])
 
     @eventually
     def _():
         assert counted(far, "stalled") == 1
     half.close()
     net.stop()
-    readers.check_once([readers.lines(far.events_dir, "clicks")], {"s": 100})
+    assert readers.lines(far.events_dir, "clicks") == [line]
 
 
 def test_a_peer_that_sends_without_credit_is_ended(net):

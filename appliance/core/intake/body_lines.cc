@@ -9,6 +9,7 @@
 #include "base/saved_text.h"
 #include "core/filter/journal_entry.h"
 #include "core/intake/json_parts.h"
+#include "core/intake/line_parts.h"
 #include "core/intake/record_filters.h"
 
 namespace ph::intake {
@@ -318,12 +319,14 @@ bool is_wide_without_mark(ByteView body) {
   return wide > 1 && 3 * wide >= body.size() / 2;
 }
 
-Result<Lines> filtered_json_lines(Slice body, size_t line_max, const filter::Filter& filter, BadRecords& bad) {
+Result<Lines> filtered_json_lines(Slice body, size_t line_max, const filter::Filter& filter, BadRecords& bad,
+                                  size_t bytes_max) {
   PH_ASSIGN(body, without_byte_order_mark(std::move(body)));
   LinesBuilder lines;
   filter::LineForm form;
   uint64_t events = 0;
   const auto take_event = [&](ByteView record) {
+    if (lines.memory() > bytes_max) return true;
     ++events;
     describe_json_record(form, record);
     if (form.line.size() > line_max) {
@@ -341,6 +344,7 @@ Result<Lines> filtered_json_lines(Slice body, size_t line_max, const filter::Fil
     PH_ASSERT(whole, "a valid array has an end");
   };
   PH_TRY(JsonRecords(body.view(), bad, take).read());
+  if (lines.memory() > bytes_max) return too_many_line_bytes(bytes_max);
   return lines.take({});
 }
 

@@ -29,8 +29,10 @@ bool is_wide_without_mark(ByteView body);
 Result<Slice> body_lines(Slice body, BodyFormat format, size_t line_max, BadRecords& bad);
 
 /// As body_lines() for BodyFormat::json, but filters the events: patterns search each one as it was received, and
-/// without its white space. The records in `bad` keep that space, and are not filtered.
-Result<Lines> filtered_json_lines(Slice body, size_t line_max, const filter::Filter& filter, BadRecords& bad);
+/// without its white space. The records in `bad` keep that space, and are not filtered. Errors: also
+/// intake.too_large, if masks make the lines longer than `bytes_max`.
+Result<Lines> filtered_json_lines(Slice body, size_t line_max, const filter::Filter& filter, BadRecords& bad,
+                                  size_t bytes_max = SIZE_MAX);
 
 /// Returns the error for an event beyond input.line_max. Events count from 1.
 std::unexpected<Error> long_event(uint64_t number, size_t line_max);

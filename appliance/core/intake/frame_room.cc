@@ -1,65 +1,174 @@
 #include "core/intake/frame_room.h"
 
 #include <algorithm>
+#include <utility>
+
+#include "base/result.h"
 
 namespace ph::relay {
 
-bool FrameRoom::fits(Frames::const_iterator frame, size_t wanted) const {
-  if (frame == frames_.begin()) return true;
-  const size_t more = wanted - frame->second.bytes;
-  if (bytes_ + more > bytes_max_) return false;
-  const std::string& address = frame->second.address;
-  if (by_address_.at(address) + more <= bytes_max_ / 2) return true;
-  return std::none_of(frames_.begin(), frame, [&](const auto& older) { return older.second.address == address; });
+size_t FrameRoom::limit_of(const Frame& frame) const {
+  return frame.size <= kSmallBytes ? bytes_max_ : bytes_max_ / 8 * 7;
 }
 
-void FrameRoom::give(Frame& frame, size_t bytes) {
-  by_address_[frame.address] += bytes - frame.bytes;
-  bytes_ += bytes - frame.bytes;
-  frame.bytes = bytes;
+bool FrameRoom::fits(const Frame& frame) const {
+  const size_t rest = frame.size - frame.room;
+  if (used_ + rest > limit_of(frame)) return false;
+  if (!frame.slow) return true;
+  if (slow_ + rest > slow_limit()) return false;
+  const auto of_peer = slow_by_peer_.find(frame.peer);
+  return of_peer == slow_by_peer_.end() || of_peer->second == frame.room ||
+         of_peer->second + rest <= slow_limit() / 4 * 3;
 }
 
-bool FrameRoom::reserve(uint64_t connection, const std::string& address, size_t bytes) {
+void FrameRoom::set_room(Frame& frame, size_t room, bool slow) {
+  const size_t slow_before = frame.slow ? frame.room : 0, slow_after = slow ? room : 0;
+  used_ = used_ - frame.room + room;
+  slow_ = slow_ - slow_before + slow_after;
+  frame.room = room;
+  frame.slow = slow;
+  if (slow_before == slow_after) return;
+  size_t& of_peer = slow_by_peer_[frame.peer];
+  of_peer = of_peer - slow_before + slow_after;
+  if (of_peer == 0) slow_by_peer_.erase(frame.peer);
+}
+
+void FrameRoom::set_waiting(Frame& frame, bool waits) {
+  if (std::exchange(frame.waits, waits) == waits) return;
+  waits ? ++waiting_ : --waiting_;
+  unread_ -= frame.unread;
+  // The lines of a complete frame can be much larger than its read, and are not kept while it waits.
+  frame.unread = waits ? std::min(frame.bytes - frame.room, kSmallBytes) : 0;
+  unread_ += frame.unread;
+  frame.reviewed.reset();
+  frame.waited = 0;
+}
+
+void FrameRoom::give(Frame& frame, bool outside) {
+  if (outside) outside_ = &frame;
+  set_room(frame, outside ? 0 : std::min(frame.size, kEarned * frame.bytes), frame.slow);
+  if (frame.waits) woken_.push_back(frame.connection);
+  set_waiting(frame, false);
+}
+
+bool FrameRoom::reserve(uint64_t connection, const std::string& peer, size_t bytes, size_t size) {
+  PH_ASSERT(bytes <= size, "the bytes are a part of their frame");
+  if (size <= kFreeBytes) return true;
   const auto [number, is_new] = numbers_.try_emplace(connection, last_ + 1);
-  if (is_new) {
-    frames_.emplace(++last_, Frame{connection, address});
-    by_address_.try_emplace(address, 0);
-  }
-  const auto frame = frames_.find(number->second);
-  if (bytes <= frame->second.bytes) return true;
-  if (fits(frame, bytes)) {
-    give(frame->second, bytes);
+  if (is_new) frames_.emplace(++last_, Frame{.connection = connection, .peer = peer, .reviewed = std::nullopt});
+  Frame& frame = frames_.at(number->second);
+  if (frame.waits) return false;
+  frame.bytes = bytes;
+  frame.size = std::max(size, frame.room);
+  if (bytes == size) set_room(frame, frame.room, false);
+  if (bytes <= std::max(frame.room, kFreeBytes) || &frame == outside_) return true;
+  if (fits(frame)) {
+    give(frame, false);
     return true;
   }
-  frame->second.wanted = bytes;
-  ++waiting_;
-  return false;
+  set_waiting(frame, true);
+  give_to_waiting();
+  if (!frame.waits) std::erase(woken_, connection);
+  return !frame.waits;
 }
 
-void FrameRoom::release(uint64_t connection) {
+void FrameRoom::complete(uint64_t connection) {
   const auto number = numbers_.find(connection);
   if (number == numbers_.end()) return;
-  const auto frame = frames_.find(number->second);
-  if (frame->second.wanted > 0) --waiting_;
-  const std::string address = frame->second.address;
-  give(frame->second, 0);
-  frames_.erase(frame);
-  numbers_.erase(number);
-  if (by_address_[address] == 0 &&
-      std::ranges::none_of(frames_, [&](const auto& other) { return other.second.address == address; }))
-    by_address_.erase(address);
+  Frame& frame = frames_.at(number->second);
+  frame.size = frame.bytes;
+  set_room(frame, std::min(frame.room, frame.bytes), false);
+  give_to_waiting();
 }
 
-std::optional<std::pair<uint64_t, size_t>> FrameRoom::next() {
-  if (waiting_ == 0) return std::nullopt;
-  for (auto frame = frames_.begin(); frame != frames_.end(); ++frame) {
-    Frame& f = frame->second;
-    if (f.wanted == 0 || !fits(frame, f.wanted)) continue;
-    give(f, std::exchange(f.wanted, 0));
-    --waiting_;
-    return {{f.connection, f.bytes}};
+void FrameRoom::erase(uint64_t connection) {
+  const auto frame = frames_.find(numbers_.extract(connection).mapped());
+  set_waiting(frame->second, false);
+  set_room(frame->second, 0, false);
+  if (outside_ == &frame->second) outside_ = nullptr;
+  frames_.erase(frame);
+  std::erase(woken_, connection);
+}
+
+bool FrameRoom::release(uint64_t connection) {
+  if (!numbers_.contains(connection)) return false;
+  erase(connection);
+  give_to_waiting();
+  return true;
+}
+
+/// The oldest frame has the first choice. A younger one passes it only with a smaller rest.
+void FrameRoom::give_to_waiting() {
+  if (waiting_ == 0) return;
+  Frame* oldest = nullptr;
+  bool room_returns = false;
+  for (auto& [number, frame] : frames_) {
+    if (frame.waits && fits(frame)) give(frame, false);
+    if (frame.waits && !outside_ && frame.size > (frame.slow ? slow_limit() : limit_of(frame))) give(frame, true);
+    if (frame.waits && !oldest) oldest = &frame;
+    room_returns = room_returns || (!frame.waits && frame.room > 0);
   }
-  return std::nullopt;
+  // Frames that have grown or become slow can all wait for each other.
+  if (oldest && !outside_ && !room_returns) give(*oldest, true);
+}
+
+std::optional<uint64_t> FrameRoom::next() {
+  if (woken_.empty()) return std::nullopt;
+  const uint64_t connection = woken_.front();
+  woken_.pop_front();
+  return connection;
+}
+
+/// A frame that turns out to be slow keeps only the room for its bytes, and asks again among the slow ones.
+void FrameRoom::measure(Frame& frame) {
+  ++frame.still;
+  if (frame.bytes >= frame.stepped + kStepBytes) {
+    frame.stepped = frame.bytes;
+    frame.still = 0;
+  }
+  const std::optional<size_t> before = std::exchange(frame.reviewed, frame.bytes);
+  if (before && !frame.slow && frame.size - frame.bytes > kSlowSeconds * (frame.bytes - std::min(*before, frame.bytes)))
+    set_room(frame, std::min(frame.room, frame.bytes), true);
+}
+
+FrameRoom::Frame* FrameRoom::longest_waiting(bool slow) {
+  Frame* found = nullptr;
+  for (auto& [number, frame] : frames_)
+    if (frame.waited >= kPatienceSeconds && frame.slow == slow && (!found || frame.waited > found->waited))
+      found = &frame;
+  return found;
+}
+
+/// A quick frame waits. Takes back what slow frames have got while they were quick: the place outside, and the room
+/// beyond their part.
+void FrameRoom::make_way(std::vector<uint64_t>& ended) {
+  if (outside_ && outside_->slow && slow_ + outside_->bytes <= slow_limit() && used_ + outside_->bytes <= bytes_max_) {
+    Frame& frame = *std::exchange(outside_, nullptr);
+    set_room(frame, frame.bytes, true);
+  }
+  while (outside_ && slow_ > slow_limit()) {
+    const auto slow_room = [](const auto& entry) { return entry.second.slow ? entry.second.room : 0; };
+    ended.push_back(std::ranges::max_element(frames_, {}, slow_room)->second.connection);
+    erase(ended.back());
+  }
+}
+
+std::vector<uint64_t> FrameRoom::review() {
+  std::vector<uint64_t> ended;
+  for (auto& [number, frame] : frames_) {
+    if (frame.waits) ++frame.waited;
+    if (!frame.arriving()) continue;
+    measure(frame);
+    if (waiting_ > 0 && frame.still >= kStillSeconds && (frame.room > 0 || &frame == outside_))
+      ended.push_back(frame.connection);
+  }
+  for (const uint64_t connection : ended) erase(connection);
+  Frame* patient = longest_waiting(false);
+  if (patient) make_way(ended);
+  if (!patient) patient = longest_waiting(true);
+  if (patient && !outside_) give(*patient, !fits(*patient));
+  give_to_waiting();
+  return ended;
 }
 
 }  // namespace ph::relay

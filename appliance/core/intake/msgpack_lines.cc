@@ -10,6 +10,7 @@
 #include "base/utf8.h"
 #include "codec/event/event_time.h"
 #include "core/intake/body_lines.h"
+#include "core/intake/line_parts.h"
 #include "core/intake/msgpack_token.h"
 
 namespace ph::intake {
@@ -34,10 +35,6 @@ void append_msgpack_real(std::string& out, Real value) {
 
 /// Masks decode a member with the name "base64".
 void append_msgpack_bytes(std::string& out, const MsgpackToken& token) {
-  if (token.kind == Kind::binary && is_utf8(token.bytes)) {
-    append_json_string(out, token.bytes);
-    return;
-  }
   if (const auto time = msgpack_time(token)) {
     event::append_time(out.append("\""), time->total_ns());
     return out.push_back('"');
@@ -47,7 +44,7 @@ void append_msgpack_bytes(std::string& out, const MsgpackToken& token) {
   out.append(R"("base64":")").append(security::base64_encode(token.bytes)).append("\"}");
 }
 
-/// Returns false if the token is no scalar.
+/// Returns false if the token is a text, or no scalar.
 bool append_msgpack_scalar(std::string& out, const MsgpackToken& token) {
   switch (token.kind) {
     case Kind::nil:
@@ -67,9 +64,6 @@ bool append_msgpack_scalar(std::string& out, const MsgpackToken& token) {
       return true;
     case Kind::real64:
       append_msgpack_real(out, std::bit_cast<double>(token.number));
-      return true;
-    case Kind::text:
-      append_json_string(out, token.bytes);
       return true;
     case Kind::binary:
     case Kind::extension:
@@ -134,6 +128,7 @@ class MsgpackReader {
         line_max_(options.line_max),
         memory_max_(options.memory_max),
         filter_(options.filter),
+        parts_(options.parts),
         bad_(bad) {}
 
   Result<Lines> read() {
@@ -170,14 +165,27 @@ class MsgpackReader {
                                                      : append_value(line_, 0);
     if (converted && line_.empty()) return {};
     ++records_;
-    if (lines_.memory() + bad_.lines.size() + line_.size() > memory_max_)
-      return fail(errors::too_large, fmt::format("the lines of the records exceed {} bytes", memory_max_));
+    if (parts_memory_ + lines_.memory() + kLetterWeight * bad_.lines.size() + line_.size() > memory_max_)
+      return too_many_line_bytes(memory_max_);
+    if (parts_ && lines_.memory() >= kPartBytes) end_part();
     if (!converted) return skip_bad_record(record, converted.error());
     if (line_.size() > line_max_)
       bad_.add(line_, [this] { return long_event(records_, line_max_); });
     else
       lines_.add(line_.append("\n"), {.time_ns = entry ? std::optional(entry->time.total_ns()) : std::nullopt});
     return {};
+  }
+
+  void end_part() {
+    parts_memory_ += lines_.memory();
+    Lines& part = parts_->emplace_back(lines_.take({}));
+    part.text = Slice(std::string(part.text.view()));  // without its spare capacity
+  }
+
+  /// Appends a key or a text. A record that is longer than a dead letter is lost, so its conversion ends there.
+  Result<> append_text(std::string& out, ByteView text) const {
+    if (append_json_string_within(out, text, BadRecords::kRecordBytesMax)) return {};
+    return long_event(records_ + 1, line_max_);
   }
 
   /// Continues behind the record at the front of `from`, which cannot be converted.
@@ -246,6 +254,8 @@ class MsgpackReader {
     const bool lossy = filter_ && token.kind == Kind::text && !is_utf8(token.bytes);
     const auto masked = lossy ? filter_->mask(token.bytes).masked : std::nullopt;
     if (masked) token.bytes = *masked;
+    if (token.kind == Kind::text || (token.kind == Kind::binary && is_utf8(token.bytes)))
+      return append_text(out, token.bytes);
     if (append_msgpack_scalar(out, token)) return {};
     if (token.kind == Kind::invalid) return malformed("the value is invalid or incomplete");
     if (token.kind == Kind::map) {
@@ -264,11 +274,10 @@ class MsgpackReader {
     out.push_back('{');
     for (uint64_t i = 0; i < pairs; ++i) {
       const MsgpackToken key = take_msgpack_token(rest_);
-      if (key.bytes.size() > BadRecords::kRecordBytesMax) return long_event(records_ + 1, line_max_);
       const bool has_bytes = key.kind == Kind::text || key.kind == Kind::binary || key.kind == Kind::extension;
       std::string other;
       if (!has_bytes && !append_msgpack_scalar(other, key)) return malformed("a key must be a whole string or number");
-      append_json_string(out.append(i > 0 ? "," : ""), has_bytes ? key.bytes : ByteView(other));
+      PH_TRY(append_text(out.append(i > 0 ? "," : ""), has_bytes ? key.bytes : ByteView(other)));
       has_date = has_date || key.bytes == "date";
       PH_TRY(append_value(out.append(":"), depth + 1, key.bytes));
     }
@@ -281,6 +290,8 @@ class MsgpackReader {
   const size_t line_max_;
   const size_t memory_max_;
   const filter::Filter* const filter_;
+  std::vector<Lines>* const parts_;
+  size_t parts_memory_ = 0;
   BadRecords& bad_;
   LinesBuilder lines_;
   uint64_t records_ = 0;

@@ -14,6 +14,7 @@ struct MsgpackOptions {
   size_t line_max = 0;
   size_t memory_max = 0;                   // of all lines
   const filter::Filter* filter = nullptr;  // masks the strings that are no UTF-8, whose bytes a line cannot keep
+  std::vector<Lines>* parts = nullptr;     // gets the lines whenever they have kPartBytes; only the rest is returned
 };
 
 /// Returns lines without a category. An invalid or long record goes to `bad`. Errors: intake.too_large, and

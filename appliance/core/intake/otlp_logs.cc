@@ -6,6 +6,7 @@
 #include <cmath>
 #include <protozero/pbf_reader.hpp>
 #include <protozero/pbf_writer.hpp>
+#include <utility>
 
 #include "base/base64.h"
 #include "base/json_text.h"
@@ -13,6 +14,7 @@
 #include "codec/event/event_time.h"
 #include "codec/event/otlp_hints.h"
 #include "core/intake/bad_records.h"
+#include "core/intake/line_parts.h"
 #include "core/intake/otlp_json.h"
 
 namespace ph::intake {
@@ -35,6 +37,19 @@ struct TooDeep : protozero::exception {
   const char* what() const noexcept override { return "values are nested too deeply"; }
 };
 
+/// A record, scope or resource whose text exceeds kTextMax. Its conversion ends there.
+struct TooLong : protozero::exception {};
+constexpr size_t kTextMax = BadRecords::kRecordBytesMax;
+
+ByteView within_bound(ByteView bytes) {
+  if (bytes.size() > kTextMax) throw TooLong();
+  return bytes;
+}
+
+void append_text(std::string& out, ByteView text) {
+  if (!append_json_string_within(out, text, kTextMax)) throw TooLong();
+}
+
 ByteView bytes_of(protozero::pbf_reader& in) {
   const protozero::data_view view = in.get_view();
   return {view.data(), view.size()};
@@ -55,14 +70,14 @@ ByteView last_field(ByteView message, uint32_t number) {
 
 void begin_json_member(std::string& out, ByteView name) {
   if (out.back() != '{') out.push_back(',');
-  append_json_string(out, name);
+  append_text(out, name);
   out.push_back(':');
 }
 
 void append_text_member(std::string& out, ByteView name, ByteView text) {
   if (text.empty()) return;
   begin_json_member(out, name);
-  append_json_string(out, text);
+  append_text(out, text);
 }
 
 void append_number_member(std::string& out, ByteView name, uint64_t number) {
@@ -122,10 +137,10 @@ void append_double(std::string& out, double value) {
 bool append_value_field(std::string& out, protozero::pbf_reader& in, int depth, ValueContext& values) {
   switch (in.tag_and_type()) {
     case sized_field(1):
-      if (const ByteView text = bytes_of(in); is_utf8(text))
-        append_json_string(out, text);
+      if (const ByteView text = within_bound(bytes_of(in)); is_utf8(text))
+        append_text(out, text);
       else
-        append_json_string(out, values.masked(text));
+        append_text(out, values.masked(text));
       values.note(OtlpType::plain);
       return true;
     case varint_field(2):
@@ -152,7 +167,7 @@ bool append_value_field(std::string& out, protozero::pbf_reader& in, int depth, 
       append_pairs(out, bytes_of(in), 1, depth, values);
       return true;
     case sized_field(7):
-      append_json_string(out, security::base64_encode(values.masked(bytes_of(in))));
+      append_text(out, security::base64_encode(values.masked(within_bound(bytes_of(in)))));
       values.note(OtlpType::bytes);
       return true;
     default:
@@ -162,6 +177,7 @@ bool append_value_field(std::string& out, protozero::pbf_reader& in, int depth, 
 
 void append_any_value(std::string& out, ByteView value, int depth, ValueContext& values) {
   if (depth > event::kOtlpDepthMax) throw TooDeep();
+  within_bound(out);
   for (protozero::pbf_reader in(value.data(), value.size()); in.next(); in.skip())
     if (append_value_field(out, in, depth, values)) return;
   out += "null";
@@ -215,8 +231,8 @@ uint64_t append_record(std::string& out, ByteView record, ValueContext& values) 
   append_any_value(out, last_field(record, 5), 0, values);
   append_pairs_member(out, "attributes", record, 6, values);
   append_number_member(out, "dropped_attributes", numbers.dropped_attributes);
-  append_text_member(out, "trace_id", to_hex(last_field(record, 9)));
-  append_text_member(out, "span_id", to_hex(last_field(record, 10)));
+  append_text_member(out, "trace_id", to_hex(within_bound(last_field(record, 9))));
+  append_text_member(out, "span_id", to_hex(within_bound(last_field(record, 10))));
   append_number_member(out, "flags", numbers.flags);
   return numbers.time != 0 ? numbers.time : numbers.observed_time;
 }
@@ -244,7 +260,7 @@ std::string text_attribute(ByteView resource, ByteView key) {
   for_each_field(resource, 1, [&](ByteView pair) {
     if (last_field(pair, 1) == key) out = last_field(last_field(pair, 2), 1);
   });
-  return std::string(out);
+  return std::string(within_bound(out));
 }
 
 /// The part of each line that comes from a scope or a resource.
@@ -252,6 +268,7 @@ struct SharedPart {
   std::string text;
   std::string hints;
   std::string fault;  // empty: it is well-formed
+  bool too_long = false;
 };
 
 /// `number`: of the field dropped_attributes_count.
@@ -275,9 +292,7 @@ class LogsReader {
     } catch (const protozero::exception& fault) {
       return fail(errors::malformed, fmt::format("no valid protobuf after {} records: {}", records_, fault.what()));
     }
-    if (bytes_ > limits_.bytes_max)
-      return fail(errors::too_large,
-                  fmt::format("the lines of the records exceed {} bytes; raise input.request_max", limits_.bytes_max));
+    if (bytes_ > limits_.bytes_max) return too_many_line_bytes(limits_.bytes_max);
     return std::move(logs_);
   }
 
@@ -292,12 +307,16 @@ class LogsReader {
   }
 
   /// Runs `convert`, which reads `message`. Returns the reason if that is malformed.
-  std::string fault_of(ByteView message, ByteView kind, const auto& convert) {
+  std::string fault_of(ByteView message, ByteView kind, bool& too_long, const auto& convert) {
+    too_long = false;
     if (std::string fault = take_json_fault(message); !fault.empty()) return fault;
     if (bytes_ > limits_.bytes_max) return {};
     values_.types.clear();
     try {
       convert();
+      return {};
+    } catch (const TooLong&) {
+      too_long = true;
       return {};
     } catch (const protozero::exception& fault) {
       bytes_ += 512;  // limits their number: millions of exceptions would stall the node
@@ -307,22 +326,27 @@ class LogsReader {
 
   void read_resource(ByteView resource_logs) {
     const ByteView message = last_field(resource_logs, 1);
-    current_ = {};
-    resource_.fault = fault_of(message, "the resource of record", [&] {
+    current_ = {.service = {}, .host = {}, .number = current_.number + 1};
+    resource_.fault = fault_of(message, "the resource of record", resource_.too_long, [&] {
       current_.service = text_attribute(message, "service.name");
       current_.host = text_attribute(message, "host.name");
       resource_.text = resource_text(resource_logs, values_);
       resource_.hints = hints_of(message, 2, values_);
     });
     for_each_field(resource_logs, 2, [this](ByteView scope_logs) { read_scope(scope_logs); });
-    if (current_.lines.empty() && current_.bad_lines.empty()) return;
-    logs_.resources.push_back(std::move(current_));
-    bytes_ += sizeof(OtlpLogs::Resource);
+    if (!current_.lines.empty() || !current_.bad_lines.empty()) end_part();
+  }
+
+  void end_part() {
+    if (current_.lines.size() >= kPartBytes) current_.lines.shrink_to_fit();
+    logs_.resources.push_back(std::exchange(
+        current_, OtlpLogs::Resource{.service = current_.service, .host = current_.host, .number = current_.number}));
+    bytes_ += sizeof(OtlpLogs::Resource) + current_.service.size() + current_.host.size();
   }
 
   void read_scope(ByteView scope_logs) {
     const ByteView message = last_field(scope_logs, 1);
-    scope_.fault = fault_of(message, "the scope of record", [&] {
+    scope_.fault = fault_of(message, "the scope of record", scope_.too_long, [&] {
       scope_.text = scope_text(scope_logs, values_);
       scope_.hints = hints_of(message, 4, values_);
     });
@@ -337,21 +361,24 @@ class LogsReader {
     uint64_t time = 0;
     line_.clear();
     std::string fault = resource_.fault;
-    if (fault.empty()) fault = fault_of(record, "record", [&] { time = append_record(line_, record, values_); });
-    const bool readable = fault.empty() && (invalid.empty() || !record.empty());
+    bool too_long = resource_.too_long || scope_.too_long;
+    if (fault.empty() && !too_long)
+      fault = fault_of(record, "record", too_long, [&] { time = append_record(line_, record, values_); });
+    const bool readable = fault.empty() && !too_long && (invalid.empty() || !record.empty());
     if (fault.empty()) fault = scope_.fault.empty() ? invalid : scope_.fault;
     ++records_;
     if (readable) line_.append(scope_.text).append(resource_.text).push_back('}');
-    if (fault.empty() && line_.size() <= limits_.line_max) return add_line(current_.lines, current_.table, time);
+    if (fault.empty() && !too_long && line_.size() <= limits_.line_max)
+      return add_line(current_.lines, current_.table, time, 1);
     ++(fault.empty() ? logs_.too_long : logs_.malformed);
     if (logs_.fault.empty()) logs_.fault = std::move(fault);
     if (readable && line_.size() <= BadRecords::kRecordBytesMax)
-      add_line(current_.bad_lines, current_.bad_table, time);
+      add_line(current_.bad_lines, current_.bad_table, time, kLetterWeight);
     else if (readable)
       bytes_ += scope_.text.size() + resource_.text.size();  // limits the work for many records of a large resource
   }
 
-  void add_line(std::string& lines, event::LineTable& table, uint64_t time) {
+  void add_line(std::string& lines, event::LineTable& table, uint64_t time, size_t weight) {
     const size_t size = line_.size() + 1, table_before = table.memory();
     lines.append(line_).push_back('\n');
     hints_.clear();
@@ -359,7 +386,8 @@ class LogsReader {
     event::put_otlp_hints(hints_, {.types = values_.types});
     event::put_field(fields_, event::kOtlpField, hints_.append(scope_.hints).append(resource_.hints));
     table.add(size, size, {time <= INT64_MAX ? static_cast<int64_t>(time) : 0, fields_});
-    bytes_ += size + table.memory() - table_before;
+    bytes_ += weight * size + table.memory() - table_before;
+    if (lines.size() >= kPartBytes) end_part();
   }
 
   const OtlpEncoding encoding_;

@@ -20,12 +20,13 @@ struct OtlpLogs {
   struct Resource {
     std::string service;  // the attributes service.name and host.name
     std::string host;
-    std::string lines;
-    event::LineTable table;  // the time of each record, and the field of codec/event/otlp_hints.h
-    std::string bad_lines;   // of records that are too long, and the readable members of malformed ones
-    event::LineTable bad_table;
+    std::string lines{};
+    event::LineTable table{};  // the time of each record, and the field of codec/event/otlp_hints.h
+    std::string bad_lines{};   // of records that are too long, and the readable members of malformed ones
+    event::LineTable bad_table{};
+    uint64_t number = 0;  // in the request, from 1; its parts share it
   };
-  std::vector<Resource> resources;  // those with lines of either kind
+  std::vector<Resource> resources;  // those with lines of either kind; a large one in several parts
   uint64_t too_long = 0;            // records that are not in `lines`
   uint64_t malformed = 0;           // likewise; also those of a malformed resource or scope
   std::string fault;                // of the first malformed record

@@ -17,27 +17,11 @@ void ReceiverMemory::close(Account& account) {
   account = {};
 }
 
-bool ReceiverMemory::within_half(const Account& account, uint64_t size) const {
-  const auto peer = arriving_.find(account.peer_);
-  return peer == arriving_.end() || peer->second + size <= budget_ / 2;
-}
-
-void ReceiverMemory::set_reserved(Account& account, uint64_t size) {
-  if (!account.peer_.empty()) {
-    uint64_t& of_peer = arriving_[account.peer_];
-    of_peer += size;
-    of_peer -= account.reserved_;
-    if (of_peer == 0) arriving_.erase(account.peer_);
-  }
-  account.reserved_ = size;
-}
-
 bool ReceiverMemory::admit(Account& account, uint64_t size, Instant now) {
-  PH_ASSERT(!account.waiting() && size > 0, "one frame of a connection at a time");
-  finished(account);
-  const auto may_go = [this](const Account* a) { return within_half(*a, a->waits_for_); };
-  if (fits(size) && within_half(account, size) && std::ranges::none_of(waiting_, may_go)) {
-    reserve(account, size, now);
+  PH_ASSERT(!account.waiting() && !account.admitted() && size > 0, "one frame of a connection at a time");
+  account.arrival_ = now - std::exchange(account.frame_at_, std::nullopt).value_or(now);
+  if (fits(size) && waiting_.empty()) {
+    reserve(account, size);
     return true;
   }
   ++waits_;
@@ -46,20 +30,16 @@ bool ReceiverMemory::admit(Account& account, uint64_t size, Instant now) {
   return false;
 }
 
-ReceiverMemory::Account* ReceiverMemory::let_in(Instant now) {
-  const auto first =
-      std::ranges::find_if(waiting_, [this](const Account* a) { return within_half(*a, a->waits_for_); });
-  if (first == waiting_.end() || !fits((*first)->waits_for_)) return nullptr;
-  Account* next = *first;
-  waiting_.erase(first);
-  reserve(*next, next->waits_for_, now);
-  next->waits_for_ = 0;
+ReceiverMemory::Account* ReceiverMemory::let_in() {
+  if (waiting_.empty() || !fits(waiting_.front()->waits_for_)) return nullptr;
+  Account* const next = waiting_.front();
+  waiting_.pop_front();
+  reserve(*next, std::exchange(next->waits_for_, 0));
   return next;
 }
 
-void ReceiverMemory::reserve(Account& account, uint64_t size, Instant now) {
-  if (account.frame_at_ == Instant{}) account.frame_at_ = now;
-  set_reserved(account, size);
+void ReceiverMemory::reserve(Account& account, uint64_t size) {
+  account.reserved_ = size;
   in_memory_ += size;
   peak_ = std::max(peak_, in_memory_);
 }
@@ -67,11 +47,9 @@ void ReceiverMemory::reserve(Account& account, uint64_t size, Instant now) {
 bool ReceiverMemory::received(Account& account, uint64_t bytes, Instant now) {
   const bool begun_with_credit = account.received_ < account.granted_;
   in_memory_ += bytes;
-  in_memory_ -= account.reserved_;
+  finished(account);
   peak_ = std::max(peak_, in_memory_);
-  set_reserved(account, 0);
-  const Duration arrival = now - std::exchange(account.frame_at_, {});
-  account.fast_ = arrival <= std::chrono::microseconds(bytes * 1'000'000 / kFastRate);
+  account.fast_ = account.arrival_ <= std::chrono::microseconds(bytes * 1'000'000 / kFastRate);
   account.received_ += bytes;
   account.used_ += bytes;
   if (account.received_ > account.granted_) ++over_credit_;
@@ -81,13 +59,13 @@ bool ReceiverMemory::received(Account& account, uint64_t bytes, Instant now) {
 }
 
 void ReceiverMemory::finished(Account& account) {
-  in_memory_ -= account.reserved_;
-  set_reserved(account, 0);
+  in_memory_ -= std::exchange(account.reserved_, 0);
 }
 
 void ReceiverMemory::consumed(uint64_t bytes) {
   PH_ASSERT(bytes <= in_memory_, "consumed what never came");
   in_memory_ -= bytes;
+  drained_ = true;
 }
 
 void ReceiverMemory::needs(Account& account, Instant now) {

@@ -6,25 +6,22 @@
 //   NEED or by the use of their credit, share three quarters of the budget. All other connections share the last
 //   quarter and have a small credit to start with. If the shares are too small for large frames, senders with a backlog
 //   pool them, and use the pool in turns.
-// - admission: a frame reserves its size from its first bytes until it is committed, dropped or refused. If there is no
-//   room, the connection is not read until its turn. This limit holds whatever credit was granted and however a peer
-//   uses it. Frames that are still arriving on the connections of one peer can use at most half of the budget, so a
-//   peer that announces frames without sending them leaves room for the others.
+// - admission: a complete frame takes its size until it is committed, dropped or refused. If there is no room, the
+//   connection is not read until its turn. This limit holds whatever credit was granted and however a peer uses it.
+//   Frames that are still arriving have a room of their own (core/intake/frame_room.h), so this wait is only for the
+//   disk.
 //
 // Nothing blocks forever: events in memory wait only for a group commit, never for a route or another peer. If the
 // route of a stream is full, the stream is held, and its frames are dropped. A frame that is larger than the budget is
 // admitted alone.
 //
-// All sizes are bytes of EVENTS frames. An arriving frame counts with its size on the wire, a complete one with its
-// uncompressed size.
+// All sizes are bytes of EVENTS frames, after their decompression.
 #pragma once
 
 #include <cstddef>
 #include <cstdint>
 #include <deque>
-#include <map>
 #include <optional>
-#include <string>
 #include <utility>
 
 #include "base/time.h"
@@ -49,23 +46,24 @@ class ReceiverMemory {
     bool busy() const { return busy_; }
     /// Returns true if a frame waits for admission.
     bool waiting() const { return waits_for_ > 0; }
-    /// Returns true if a frame is admitted but not complete.
+    /// Returns true if a frame is admitted but not processed.
     bool admitted() const { return reserved_ > 0; }
-    uint64_t admitted_size() const { return reserved_; }
+    /// A part of a frame with events has arrived.
+    void arriving(Instant now) { frame_at_ = frame_at_.value_or(now); }
 
    private:
     friend class ReceiverMemory;
-    std::string peer_;  // certificate or address; empty: counts alone
     uint64_t granted_ = 0;
     uint64_t received_ = 0;
-    uint64_t reserved_ = 0;   // size of the arriving frame
+    uint64_t reserved_ = 0;   // size of the admitted frame
     uint64_t waits_for_ = 0;  // size of the frame that is not admitted
     uint64_t used_ = 0;       // received since the last review()
     bool busy_ = false;
     Instant busy_at_{};
-    bool starved_ = false;  // it has sent NEED since its last credit
-    bool fast_ = false;     // its last frame has arrived at kFastRate
-    Instant frame_at_{};    // when the arriving frame was admitted
+    bool starved_ = false;             // it has sent NEED since its last credit
+    bool fast_ = false;                // its last frame has arrived at kFastRate
+    std::optional<Instant> frame_at_;  // when the arriving frame began
+    Duration arrival_{};               // of the last complete frame
     enum class Turn : uint8_t { none, awaited, due, running } turn_ = Turn::none;
     Instant turn_at_{};       // of the last change of turn_
     uint64_t turn_from_ = 0;  // received_ when its turn began
@@ -74,25 +72,23 @@ class ReceiverMemory {
   explicit ReceiverMemory(uint64_t budget) : budget_(budget) {}
 
   void open() { ++accounts_; }
-  void open(Account& account, std::string peer) {
-    open();
-    account.peer_ = std::move(peer);
-  }
   /// Bytes of the connection that are in memory stay counted until consumed().
   void close(Account& account);
 
   // --- admission
-  // Returns true if a frame of `size` may be read. Call it again if an admitted frame is larger than expected. If it
-  // returns false, do not read from the connection until let_in() returns it.
+  // Returns true if a complete frame of `size` may be processed. Otherwise do not read from the connection until
+  // let_in() returns it.
   bool admit(Account& account, uint64_t size, Instant now);
   /// Returns the next waiting connection whose frame is now admitted, or null.
-  Account* let_in(Instant now);
-  /// The frame is complete; it uses `bytes` of memory until consumed(). Returns false if it began without any credit.
+  Account* let_in();
+  /// The admitted frame uses `bytes` of memory until consumed(). Returns false if it began without any credit.
   bool received(Account& account, uint64_t bytes, Instant now);
   /// The frame had no events, or was not kept: releases its memory.
   void finished(Account& account);
   /// Releases `bytes`. Also for connections that are closed.
   void consumed(uint64_t bytes);
+  /// Returns false if frames are in memory, and none was consumed since the last call: the disk may hang.
+  bool drains() { return std::exchange(drained_, false) || in_memory_ == 0; }
 
   // --- credit
   // The connection has sent NEED.
@@ -116,12 +112,10 @@ class ReceiverMemory {
 
  private:
   bool fits(uint64_t size) const { return in_memory_ == 0 || in_memory_ + size <= budget_; }
-  bool within_half(const Account& account, uint64_t size) const;
-  void reserve(Account& account, uint64_t size, Instant now);
+  void reserve(Account& account, uint64_t size);
   void mark_busy(Account& account, Instant now);
   bool takes_turns(const Account& account) const;
   void set_turn(Account& account, Account::Turn turn, Instant now);
-  void set_reserved(Account& account, uint64_t size);
 
   const uint64_t budget_;
   size_t accounts_ = 0;
@@ -132,8 +126,8 @@ class ReceiverMemory {
   uint64_t over_credit_ = 0;
   std::deque<Account*> waiting_;
   std::deque<Account*> awaiting_turn_;
-  size_t turns_ = 0;                          // that are due or running
-  std::map<std::string, uint64_t> arriving_;  // by peer: bytes reserved for arriving frames; no entry is 0
+  size_t turns_ = 0;  // that are due or running
+  bool drained_ = false;
 };
 
 }  // namespace ph::link

@@ -37,7 +37,8 @@ struct Memory {
   /// Account i sends all of its credit in one frame that takes this long, and has more.
   void exhaust(size_t i, Duration arrival = {}) {
     const uint64_t bytes = left(i);
-    EXPECT_TRUE(memory.admit(all[i], bytes, now));
+    all[i].arriving(now);
+    EXPECT_TRUE(memory.admit(all[i], bytes, now + arrival));
     EXPECT_TRUE(memory.received(all[i], bytes, now + arrival));
     memory.needs(all[i], now);
     consume(i, bytes);
@@ -120,29 +121,24 @@ TEST(ReceiverMemory, what_finds_no_room_is_let_in_in_turn) {
   EXPECT_TRUE(m.memory.admit(m.all[0], 80, m.now));
   EXPECT_FALSE(m.memory.admit(m.all[1], 30, m.now));
   EXPECT_FALSE(m.memory.admit(m.all[2], 10, m.now)) << "it would fit, and is behind one that does not";
-  EXPECT_EQ(m.memory.let_in(m.now), nullptr);
+  EXPECT_EQ(m.memory.let_in(), nullptr);
   m.memory.received(m.all[0], 80, m.now);
   m.memory.consumed(80);
-  EXPECT_EQ(m.memory.let_in(m.now), &m.all[1]);
-  EXPECT_EQ(m.memory.let_in(m.now), &m.all[2]);
-  EXPECT_EQ(m.memory.let_in(m.now), nullptr);
+  EXPECT_EQ(m.memory.let_in(), &m.all[1]);
+  EXPECT_EQ(m.memory.let_in(), &m.all[2]);
+  EXPECT_EQ(m.memory.let_in(), nullptr);
   EXPECT_EQ(m.memory.in_memory(), 40u);
   EXPECT_EQ(m.memory.waits(), 2u);
 }
 
-TEST(ReceiverMemory, frames_that_a_peer_only_announces_leave_half_of_it_to_the_others) {
-  ReceiverMemory memory(48 * kMiB);
-  std::vector<Account> greedy(6);
-  Account other;
-  for (Account& account : greedy) memory.open(account, "greedy");
-  memory.open(other, "other");
-  size_t admitted = 0;
-  for (Account& account : greedy) admitted += memory.admit(account, 16 * kMiB, {});
-  EXPECT_EQ(admitted, 1U);
-  EXPECT_TRUE(memory.admit(other, 16 * kMiB, {})) << "it does not wait behind them";
-  EXPECT_EQ(memory.let_in({}), nullptr);
-  memory.finished(greedy[0]);
-  EXPECT_EQ(memory.let_in({}), &greedy[1]) << "the next of that peer";
+TEST(ReceiverMemory, it_does_not_drain_while_the_disk_hangs) {
+  Memory m(100, 1);
+  EXPECT_TRUE(m.memory.drains());
+  m.frame(0, 60);
+  EXPECT_FALSE(m.memory.drains());
+  m.consume(0, 10);
+  EXPECT_TRUE(m.memory.drains());
+  EXPECT_FALSE(m.memory.drains());
 }
 
 TEST(ReceiverMemory, a_frame_larger_than_all_of_it_is_let_in_alone) {
@@ -150,7 +146,7 @@ TEST(ReceiverMemory, a_frame_larger_than_all_of_it_is_let_in_alone) {
   EXPECT_TRUE(m.memory.admit(m.all[0], 20, m.now));
   EXPECT_FALSE(m.memory.admit(m.all[1], 5000, m.now));
   m.memory.finished(m.all[0]);
-  EXPECT_EQ(m.memory.let_in(m.now), &m.all[1]);
+  EXPECT_EQ(m.memory.let_in(), &m.all[1]);
 }
 
 TEST(ReceiverMemory, who_is_gone_waits_for_nothing_and_holds_only_what_is_not_consumed) {
@@ -163,7 +159,7 @@ TEST(ReceiverMemory, who_is_gone_waits_for_nothing_and_holds_only_what_is_not_co
   m.memory.close(m.all[1]);
   m.memory.close(m.all[0]);
   EXPECT_EQ(m.memory.in_memory(), 60u) << "its group is still being written";
-  EXPECT_EQ(m.memory.let_in(m.now), &m.all[2]);
+  EXPECT_EQ(m.memory.let_in(), &m.all[2]);
   m.memory.consumed(60);
   EXPECT_EQ(m.memory.in_memory(), 10u);
 }
@@ -245,7 +241,7 @@ TEST(ReceiverMemory, many_greedy_senders_stay_within_it_and_all_get_on) {
         ASSERT_LE(m.memory.in_memory(), budget) << "seed " << seed;
       }
       for (; !kept.empty(); kept.pop_front()) m.consume(kept.front().first, kept.front().second);
-      while (Account* in = m.memory.let_in(m.now)) whole(static_cast<size_t>(in - m.all.data()));
+      while (Account* in = m.memory.let_in()) whole(static_cast<size_t>(in - m.all.data()));
       for (size_t i = 0; i < count; ++i) m.grant(i), m.memory.look(m.all[i], m.now);
       m.serve_turns();
     }

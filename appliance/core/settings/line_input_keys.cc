@@ -69,7 +69,8 @@ const Table<LineInput>& input_table() {
           size("request_max", &Row::request_max, 1_KiB, 64_MiB,
                "For http and otlp: maximum size of a body, before and after its decompression."),
           duration("request_timeout", &Row::request_timeout, 1s, std::chrono::hours(1),
-                   "For http and otlp: time in which a request must arrive, and for which an idle connection stays."),
+                   "For http and otlp: time in which a head must arrive, and then its body, without its waits for "
+                   "memory. An idle connection stays for as long."),
           size("memory_max", &Row::memory_max, 1_MiB, 4_GiB,
                "Memory for lines that are not yet on disk; http and otlp use as much again for bodies. When it is used "
                "up, connections wait, and datagrams are dropped and counted."),

@@ -209,8 +209,8 @@ const Table<Receiver>& receiver_table() {
                   "further ones go to the node's dead letters, or are refused. Default: half of categories_max.")
               .like("5000"),
           size("memory_max", &Receiver::memory_max, 1_MiB, 64_GiB,
-               "Memory for received events that are not yet on disk, over all connections. When it is "
-               "used up, senders are throttled.")
+               "Memory for received events that are not yet on disk, over all connections; frames that are still "
+               "arriving use as much again. When it is used up, senders are throttled.")
               .formerly("memory"),
           size("staging_max", &Receiver::staging_max, 1_MiB, 1024_GiB,
                "Disk space for batches that senders with dedup = \"strict\" have not yet published. When "

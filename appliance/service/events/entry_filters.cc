@@ -33,15 +33,6 @@ Result<std::unique_ptr<EntryFilters>> EntryFilters::open(const settings::Setting
   return out;
 }
 
-void EntryFilters::filter_lines(size_t route, const std::string& category, Slice& lines, uint64_t& events,
-                                Dropped& dropped) {
-  const filter::Filter* const filter = (*routes_)[route].filter.get();
-  if (!filter) return;
-  const filter::Filter::LineCounts counts = filter->apply_to_lines(lines);
-  events -= counts.dropped;
-  note(route, category, counts, dropped);
-}
-
 void EntryFilters::note(size_t route, const std::string& category, filter::Filter::LineCounts counts,
                         Dropped& dropped) {
   mask_overruns_ += counts.overruns;

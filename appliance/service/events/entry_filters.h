@@ -41,8 +41,6 @@ class EntryFilters {
   /// Returns null if the route has no filter. Pass the results of the filter to note().
   const std::shared_ptr<const filter::Filter>& filter_of(size_t route) const { return (*routes_)[route].filter; }
   void note(size_t route, const std::string& category, filter::Filter::LineCounts counts, Dropped& dropped);
-  /// Filters whole lines, and reduces `events` by the dropped ones.
-  void filter_lines(size_t route, const std::string& category, Slice& lines, uint64_t& events, Dropped& dropped);
   /// Returns the gate for events that already are blocks; null if no filter applies to them.
   intake::BlockGate* gate_of(size_t route) const { return (*routes_)[route].gate.get(); }
   /// Returns the parts of a block from another node that the gate of its route keeps. Requires that gate.

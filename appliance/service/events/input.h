@@ -22,6 +22,7 @@
 #include "service/events/condition.h"
 #include "service/events/entry_filters.h"
 #include "service/events/intake_totals.h"
+#include "service/events/work_lanes.h"
 #include "store/chunk/files_sink.h"
 #include "store/commit/committer.h"
 
@@ -65,6 +66,7 @@ struct InputContext {
   EntryFilters& filters;
   port::DiskQueue& disk;
   port::DeadLetters& dead_letters;
+  LaneThreads lanes{};
 };
 
 /// Adds the inputs of one protocol that the settings have, if any. Errors: of the store, file.*, net.bad_address.

@@ -41,6 +41,7 @@ struct LineServerContext {
   port::KeyedStore& store;
   commit::Committer& committer;
   const port::Crypto& crypto;
+  LaneThreads lanes{};
 };
 
 /// Returns a server that listens. Errors: net.*, of the store.

@@ -57,14 +57,33 @@ void Server::closed(ServerConnection& connection) {
   connections_.erase(connection.number());
 }
 
-bool Server::reserve_body(ServerConnection& connection, size_t bytes) {
-  return options_.bodies_max == 0 || bodies_.reserve(connection.number(), connection.peer_name(), bytes);
+bool Server::reserve_body(ServerConnection& connection, size_t bytes, size_t size) {
+  if (options_.bodies_max == 0) return true;
+  const bool granted = bodies_.reserve(connection.number(), connection.peer_name(), bytes, size);
+  if (!bodies_.empty() && !review_->pending()) review_->start(1s, [this] { review_bodies(); });
+  wake_bodies();
+  return granted;
+}
+
+void Server::complete_body(ServerConnection& connection) {
+  bodies_.complete(connection.number());
+  wake_bodies();
 }
 
 void Server::release_body(ServerConnection& connection) {
-  if (options_.bodies_max == 0) return;
   bodies_.release(connection.number());
-  while (const auto next = bodies_.next()) connections_.at(next->first)->go_on(next->second);
+  wake_bodies();
+}
+
+void Server::wake_bodies() {
+  while (const auto next = bodies_.next()) connections_.at(*next)->go_on();
+}
+
+void Server::review_bodies() {
+  for (const uint64_t number : bodies_.review())
+    connections_.at(number)->crowd_out("the body arrives too slowly, and other requests need its memory");
+  wake_bodies();
+  if (!bodies_.empty()) review_->start(1s, [this] { review_bodies(); });
 }
 
 bool Server::admit_request(const std::string& peer) {

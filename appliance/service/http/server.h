@@ -36,8 +36,9 @@ struct ServerOptions {
   Duration handler_timeout = std::chrono::minutes(2);
   uint64_t read_rate_min =
       16UL * 1024;        // bytes a second at which a client must read its response, after request_timeout
-  size_t bodies_max = 0;  // bytes of all bodies that arrive or are handled; further ones wait unread. 0: no limit
-  Fields fields = {};     // added to each response that does not have them
+  size_t bodies_max = 0;  // bytes of all bodies that arrive or are handled (frame_room.h). 0: no limit
+  Duration room_wait_max = std::chrono::seconds(20);  // then a body gets 503. The wait is no part of request_timeout
+  Fields fields = {};                                 // added to each response that does not have them
   /// Returns the refusal of a request, before its credentials are examined. May be null.
   std::function<std::optional<Response>(const Request& request, const port::Peer& peer, const Route& route)> screen =
       {};
@@ -97,6 +98,8 @@ class Server {
   port::Endpoint local() const { return listener_->local(); }
   size_t connections() const { return connections_.size(); }
   const ServerCounters& counters() const { return counters_; }
+  /// Returns the number of requests that have got 503 because there was no memory for their bodies.
+  uint64_t crowded_out() const { return crowded_out_; }
   /// Returns how long the requests of each route took, from their head until the response was ready or began.
   const std::map<const Route*, DurationHistogram>& durations() const { return durations_; }
 
@@ -110,9 +113,12 @@ class Server {
   void closed(ServerConnection& connection);
   /// Counts a request of the peer. Returns false if it has sent too many.
   bool admit_request(const std::string& peer);
-  /// Takes room for the first `bytes` of a body. Returns false if the connection must wait for its go_on().
-  bool reserve_body(ServerConnection& connection, size_t bytes);
+  /// As FrameRoom::reserve(). If it returns false, the connection must wait for its go_on().
+  bool reserve_body(ServerConnection& connection, size_t bytes, size_t size);
+  void complete_body(ServerConnection& connection);
   void release_body(ServerConnection& connection);
+  void wake_bodies();
+  void review_bodies();
 
   port::Loop& loop_;
   const Router& router_;
@@ -121,6 +127,8 @@ class Server {
   std::unordered_map<uint64_t, std::shared_ptr<ServerConnection>> connections_;  // by number
   uint64_t accepted_ = 0;
   relay::FrameRoom bodies_{options_.bodies_max};
+  const std::unique_ptr<port::Timer> review_ = loop_.make_timer();
+  uint64_t crowded_out_ = 0;
   std::unordered_map<std::string, Peer> peers_;  // with connections, or recent requests
   ServerCounters counters_;
   std::map<const Route*, DurationHistogram> durations_;

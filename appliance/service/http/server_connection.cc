@@ -1,6 +1,7 @@
 #include "service/http/server_connection.h"
 
 #include <algorithm>
+#include <charconv>
 
 #include "base/log.h"
 #include "base/printable.h"
@@ -8,6 +9,17 @@
 #include "core/intake/wrong_protocol.h"
 
 namespace ph::http {
+namespace {
+
+/// Returns nullopt for a chunked body. The parser has checked the field.
+std::optional<size_t> announced_length(const Request& request) {
+  const ByteView text = request.fields.single("Content-Length");
+  size_t length = 0;
+  const bool valid = std::from_chars(text.data(), text.data() + text.size(), length).ec == std::errc();
+  return valid ? std::optional(length) : std::nullopt;
+}
+
+}  // namespace
 
 ServerConnection::ServerConnection(Server& server, uint64_t number, std::unique_ptr<port::Connection> connection,
                                    std::string peer_name)
@@ -58,21 +70,41 @@ void ServerConnection::await_request() {
   start_timer(server_->options_.request_timeout, [this] { close(Duration::zero()); });
 }
 
+/// A chunked body is expected to double once more.
 bool ServerConnection::has_room(size_t bytes) {
-  const size_t wanted = parser_.message().body.size() + bytes;
-  if (!waits_for_room_ && (wanted <= reserved_ || server_->reserve_body(*this, wanted))) {
-    reserved_ = std::max(reserved_, wanted);
-    return true;
+  if (time_left_) return false;
+  const size_t arrived = parser_.message().body.size() + bytes;
+  const size_t size = length_.value_or(2 * arrived);
+  if (server_->reserve_body(*this, std::min(arrived, size), size)) return true;
+  constexpr ByteView kReason = "the bodies of other requests use the memory";
+  if (server_->bodies_.crowded()) {
+    crowd_out(kReason);
+    return false;
   }
-  waits_for_room_ = true;
+  time_left_ = std::max(due_ - server_->loop_.now(), Duration::zero());
+  start_timer(server_->options_.room_wait_max, [this, kReason] { crowd_out(kReason); });
   connection_->pause_reading(true);
   return false;
 }
 
-void ServerConnection::go_on(size_t bytes) {
-  waits_for_room_ = false;
-  reserved_ = bytes;
-  if (progress_ == Progress::body) connection_->pause_reading(false);
+void ServerConnection::await_body(Duration time) {
+  time_left_.reset();
+  due_ = server_->loop_.now() + time;
+  start_timer(time, [this] { close(Duration::zero()); });
+  connection_->pause_reading(false);
+}
+
+void ServerConnection::go_on() {
+  if (progress_ == Progress::body && time_left_) await_body(*time_left_);
+}
+
+void ServerConnection::crowd_out(ByteView reason) {
+  if (progress_ != Progress::body) return;
+  ++server_->crowded_out_;
+  log_warn("http_body_refused", {{"peer", connection_->peer().address}, {"reason", reason}});
+  Response response = error_response(503, "UNAVAILABLE", reason);
+  response.fields.add("Retry-After", "5");
+  refuse(std::move(response));
 }
 
 void ServerConnection::report_refusal(std::string_view reason) const {
@@ -174,7 +206,8 @@ void ServerConnection::admit(Caller caller) {
   progress_ = Progress::body;
   if (!parser_.complete() && parser_.message().fields.lists("Expect", "100-continue"))
     connection_->send_copy("HTTP/1.1 100 Continue\r\n\r\n");
-  connection_->pause_reading(false);
+  length_ = announced_length(parser_.message());
+  await_body(server_->options_.request_timeout);
   advance();
 }
 
@@ -185,6 +218,7 @@ void ServerConnection::call_handler() {
   if (auto refused = match_.route->refuse_query(*query)) return refuse(std::move(*refused));
   progress_ = Progress::handling;
   connection_->pause_reading(true);
+  server_->complete_body(*this);
   Exchange::Parts parts{std::move(request), std::move(match_.parameters), std::move(*query), std::move(caller_),
                         connection_->peer()};
   const auto exchange = std::make_shared<Exchange>(std::move(parts), shared_from_this());
@@ -215,6 +249,7 @@ void ServerConnection::refuse(ParseFault fault) {
 /// Responds instead of a handler. A client that still sends a body cannot go on with a further request.
 void ServerConnection::refuse(Response response) {
   keep_alive_ = keep_alive_ && parser_.complete();
+  std::string().swap(parser_.message().body);  // the connection stays while the client sends the rest
   progress_ = Progress::handling;
   connection_->pause_reading(true);
   respond(std::move(response));
@@ -226,7 +261,6 @@ void ServerConnection::respond(Response response) {
   if (progress_ != Progress::handling) return;
   if (response.status >= 500) ++server_->counters_.failed_requests;
   note_duration();
-  reserved_ = 0;
   server_->release_body(*this);
   const size_t length = response.body.size();
   send_head(response, length);

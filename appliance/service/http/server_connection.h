@@ -20,8 +20,10 @@ class ServerConnection final : public port::ConnectionHandler,
                    std::string peer_name);
 
   uint64_t number() const { return number_; }
-  /// Reads on, with room for the first `bytes` of the body.
-  void go_on(size_t bytes);
+  /// Reads on, because the body has got room.
+  void go_on();
+  /// Gives up the body, and asks the client to send it again later.
+  void crowd_out(ByteView reason);
   const std::string& peer_name() const { return peer_name_; }
   /// The server is being destroyed.
   void detach();
@@ -45,6 +47,7 @@ class ServerConnection final : public port::ConnectionHandler,
   enum class Progress : uint8_t { head, body, authenticating, handling, writing, streaming, tunnelling, closed };
 
   void await_request();
+  void await_body(Duration time);
   /// Returns false if there is no room for `bytes` more of the body. Reading is paused then.
   bool has_room(size_t bytes);
   /// Handles the message parts that the parser has returned so far.
@@ -78,8 +81,9 @@ class ServerConnection final : public port::ConnectionHandler,
   std::unique_ptr<port::Timer> timer_;
   port::Task drained_;  // of a producer of parts
   size_t requests_ = 0;
-  size_t reserved_ = 0;  // room for the body
-  bool waits_for_room_ = false;
+  std::optional<size_t> length_;       // of the body; nullopt: it is chunked
+  Instant due_{};                      // when the body must be complete
+  std::optional<Duration> time_left_;  // of request_timeout, while the body waits for room
   int version_ = 11;
   bool keep_alive_ = false;
   bool head_only_ = false;  // the request was HEAD

@@ -29,12 +29,6 @@ http::Response response_with(int status, std::string body, std::string_view medi
   return out;
 }
 
-/// Lines can be much longer than their body: each record of OTLP repeats its resource.
-size_t lines_memory_max(const settings::LineInput& input) {
-  constexpr uint64_t kGrowthMax = 4;
-  return std::max(input.memory_max.value, kGrowthMax * input.request_max.value);
-}
-
 uint64_t add_to_fingerprint(uint64_t fingerprint, ByteView lines) {
   return ((fingerprint >> 32) + count_newlines(lines)) << 32 | crc32c(lines, static_cast<uint32_t>(fingerprint));
 }
@@ -58,17 +52,21 @@ std::string_view media_fault(std::string_view type, ByteView body, bool filtered
 
 class LinesReader final : public BodyReader {
  public:
-  explicit LinesReader(const settings::LineInput& input)
-      : line_max_(input.line_max.value_or(Bytes{}).value), memory_max_(lines_memory_max(input)) {}
+  explicit LinesReader(const settings::LineInput& input) : line_max_(input.line_max.value_or(Bytes{}).value) {}
 
   std::string path() const override { return "/events/{category}"; }
 
+  std::optional<std::string> category_in_path(const http::Exchange& exchange) const override {
+    const std::string& category = exchange.parameter("category");
+    return fault_of(category).empty() ? std::optional(category) : std::nullopt;
+  }
+
   std::expected<Content, Refusal> read(const Request& request) const override {
     const std::string& category = request.exchange.parameter("category");
-    const std::string_view fault = is_utf8(category) ? event::category_fault(category) : "category is no UTF-8";
+    const std::string_view fault = fault_of(category);
     if (!fault.empty()) return std::unexpected(Refusal{400, "BAD_REQUEST", std::string(fault)});
     const std::string type = ascii_lower(request.exchange.request().fields.single("Content-Type"));
-    const filter::Filter* const filter = request.filter_of(category, nullptr);
+    const filter::Filter* const filter = request.categories.filter_of(category);
     if (const std::string_view remedy = media_fault(type, request.body.view(), filter != nullptr); !remedy.empty())
       return std::unexpected(Refusal{415, "UNSUPPORTED_MEDIA_TYPE", std::string(remedy)});
     auto content = content_of(request, category, type, filter);
@@ -90,6 +88,10 @@ class LinesReader final : public BodyReader {
   }
 
  private:
+  static std::string_view fault_of(const std::string& category) {
+    return is_utf8(category) ? event::category_fault(category) : "category is no UTF-8";
+  }
+
   static uint64_t fingerprint_of(const Slice& lines, const intake::BadRecords& bad) {
     return add_to_fingerprint(add_to_fingerprint(0, lines.view()), bad.lines);
   }
@@ -107,13 +109,14 @@ class LinesReader final : public BodyReader {
                   intake::body_lines(request.body, intake::BodyFormat::lines, request.body.size(), none));
         out.fingerprint = add_to_fingerprint(0, text.view());
       }
-      PH_ASSIGN(lines, intake::msgpack_lines(request.body.view(), {line_max_, memory_max_, filter}, bad));
+      PH_ASSIGN(lines,
+                intake::msgpack_lines(request.body.view(), {line_max_, request.lines_max, filter, &out.lines}, bad));
     } else if (filter && format == intake::BodyFormat::json) {
       if (request.keyed) {  // without the filter, so that a retry still matches after a change of it
         PH_ASSIGN(const Slice text, intake::body_lines(request.body, format, line_max_, bad));
         out.fingerprint = fingerprint_of(text, std::exchange(bad, {}));
       }
-      PH_ASSIGN(lines, intake::filtered_json_lines(request.body, line_max_, *filter, bad));
+      PH_ASSIGN(lines, intake::filtered_json_lines(request.body, line_max_, *filter, bad, request.lines_max));
       out.filter_lines = nullptr;
       out.filter_letters = intake::filter_bad_json;
     } else {
@@ -121,8 +124,8 @@ class LinesReader final : public BodyReader {
       lines.count = count_newlines(lines.text.view());
       if (request.keyed) out.fingerprint = fingerprint_of(lines.text, bad);
     }
-    lines.category = category;
     if (lines.received() > 0) out.lines.push_back(std::move(lines));
+    for (Lines& part : out.lines) part.category = category;
     if (!bad.first_fault) return out;
     if (out.lines.empty()) return std::unexpected(*bad.first_fault);
     out.rejected = bad.count;
@@ -133,13 +136,11 @@ class LinesReader final : public BodyReader {
   }
 
   const size_t line_max_;
-  const size_t memory_max_;
 };
 
 class OtlpReader final : public BodyReader {
  public:
-  OtlpReader(event::CategoryTemplate category, intake::OtlpLimits limits)
-      : template_(std::move(category)), limits_(limits) {}
+  OtlpReader(event::CategoryTemplate category, size_t line_max) : template_(std::move(category)), line_max_(line_max) {}
 
   std::string path() const override { return "/v1/logs"; }
 
@@ -170,14 +171,17 @@ class OtlpReader final : public BodyReader {
     return out;
   }
 
-  /// Admits the category of a resource, and returns its filter or null.
-  const filter::Filter* admit(const Request& request, const Resource& resource) const {
-    const auto masked_category = [&](const filter::Filter& filter) {
+  /// Notes the category of a resource, and returns it.
+  std::string note(const Request& request, const Resource& resource) const {
+    const auto masked_category = [this, service = resource.service,
+                                  host = resource.host](const filter::Filter& filter) {
       constexpr ByteView kOpening = R"({"resource":{)";
-      return category_of(intake::masked_member(filter, kOpening, "service.name", resource.service),
-                         intake::masked_member(filter, kOpening, "host.name", resource.host));
+      return category_of(intake::masked_member(filter, kOpening, "service.name", service),
+                         intake::masked_member(filter, kOpening, "host.name", host));
     };
-    return request.filter_of(category_of(resource.service, resource.host), masked_category);
+    std::string category = category_of(resource.service, resource.host);
+    request.categories.note(category, masked_category, resource.service.size() + resource.host.size());
+    return category;
   }
 
   /// Returns the lines in the order of their categories. Small resources share a block, and large ones are not copied.
@@ -213,29 +217,33 @@ class OtlpReader final : public BodyReader {
   }
 
   /// Reads the body without masks, so that a retry still matches after a change of the filters.
-  Result<uint64_t> fingerprint_of(ByteView body, intake::OtlpEncoding encoding) const {
+  Result<uint64_t> fingerprint_of(ByteView body, intake::OtlpEncoding encoding, intake::OtlpLimits limits) const {
     std::string translated;
     if (encoding == intake::OtlpEncoding::json) {
       PH_ASSIGN(translated, intake::otlp_json_to_protobuf(body, intake::Doubles::approximate));
       body = translated;
     }
-    PH_ASSIGN(auto logs, intake::read_otlp_logs(body, intake::OtlpEncoding::protobuf, limits_));
+    PH_ASSIGN(auto logs, intake::read_otlp_logs(body, intake::OtlpEncoding::protobuf, limits));
     uint64_t out = 0;
     for (const Lines& lines : take_lines(logs)) out = add_to_fingerprint(out, lines.text.view());
     return out;
   }
 
   Result<Content> content_of(const Request& request, intake::OtlpEncoding encoding) const {
+    const intake::OtlpLimits limits{line_max_, request.lines_max};
     Content out;
     if (request.keyed) {
-      PH_ASSIGN(out.fingerprint, fingerprint_of(request.body.view(), encoding));
+      PH_ASSIGN(out.fingerprint, fingerprint_of(request.body.view(), encoding, limits));
     }
+    const filter::Filter* filter = nullptr;  // of the last resource
+    uint64_t last_number = 0;
     const auto mask = [&](const Resource& resource, ByteView value) {
-      const filter::Filter* const filter = admit(request, resource);
+      if (std::exchange(last_number, resource.number) != resource.number)
+        filter = request.categories.filter_of(note(request, resource));
       return filter ? filter->mask(value).masked : std::nullopt;
     };
-    PH_ASSIGN(auto logs, intake::read_otlp_logs(request.body.view(), encoding, limits_, mask));
-    for (const Resource& resource : logs.resources) admit(request, resource);
+    PH_ASSIGN(auto logs, intake::read_otlp_logs(request.body.view(), encoding, limits, mask));
+    for (const Resource& resource : logs.resources) note(request, resource);
     out.lines = take_lines(logs);
     out.divisible = true;
     out.dead_letters = take_bad_lines(logs);
@@ -261,7 +269,7 @@ class OtlpReader final : public BodyReader {
   }
 
   const event::CategoryTemplate template_;
-  const intake::OtlpLimits limits_;
+  const size_t line_max_;
 };
 
 }  // namespace
@@ -273,9 +281,8 @@ Result<std::unique_ptr<LineServer>> open_http_input(const LineServerContext& con
 Result<std::unique_ptr<LineServer>> open_otlp_input(const LineServerContext& context) {
   auto category = event::CategoryTemplate::parse(context.settings.category, settings::kOtlpFields);
   if (!category) return fail(event::errors::bad_category, category.error());
-  const intake::OtlpLimits limits{context.settings.line_max.value_or(Bytes{}).value,
-                                  lines_memory_max(context.settings)};
-  return RequestServer::open(context, std::make_unique<OtlpReader>(std::move(*category), limits));
+  const size_t line_max = context.settings.line_max.value_or(Bytes{}).value;
+  return RequestServer::open(context, std::make_unique<OtlpReader>(std::move(*category), line_max));
 }
 
 }  // namespace ph::relay

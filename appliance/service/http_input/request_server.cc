@@ -14,9 +14,6 @@
 #include "base/saved_text.h"
 #include "codec/event/source.h"
 #include "core/intake/block_gate.h"
-#include "core/intake/content_encoding.h"
-#include "core/intake/errors.h"
-#include "core/intake/record_filters.h"
 #include "core/security/password.h"
 #include "core/security/peer_network.h"
 #include "port/files.h"
@@ -25,6 +22,9 @@ namespace ph::relay {
 namespace {
 
 constexpr int kUnavailable = 503;
+constexpr int kTooLarge = 413;
+constexpr Duration kWaitMax = 30s;  // for a lane; then the request gets 503
+constexpr const char* kClosed = "the input is being closed";
 constexpr size_t kRequestCost = 4096;  // memory of a request besides its body
 
 Refusal unavailable(std::string reason) {
@@ -59,35 +59,24 @@ std::string sender_of(const http::Exchange& exchange) {
   return exchange.caller().name + "@" + security::peer_name(exchange.peer().address);
 }
 
-std::expected<Slice, Refusal> plain_body(const http::ExchangePtr& exchange, size_t bytes_max) {
-  const http::Fields& fields = exchange->request().fields;
-  const std::string encoding = ascii_lower(fields.single("Content-Encoding"));
-  if (fields.count("Content-Encoding") == 0 || encoding == "identity") {
-    const std::string_view apparent = intake::apparent_encoding(exchange->body());
-    if (apparent.empty()) return Slice(exchange, exchange->body());
-    return std::unexpected(
-        Refusal{400, "BAD_REQUEST", fmt::format("the body is {0}, but Content-Encoding: {0} is missing", apparent)});
-  }
-  const intake::ContentEncoding* const known = intake::find_encoding(encoding);
-  if (!known)
-    return std::unexpected(
-        Refusal{415, "UNSUPPORTED_MEDIA_TYPE", fmt::format("Content-Encoding must be {}", intake::kEncodingNames)});
-  auto plain = known->decode(exchange->body(), bytes_max);
-  if (plain) return Slice(std::move(*plain));
-  if (plain.error().code == intake::errors::too_large)
-    return std::unexpected(
-        Refusal{413, "TOO_LARGE",
-                fmt::format("the decompressed body exceeds input.request_max, which is {} bytes", bytes_max)});
-  return std::unexpected(
-      Refusal{400, "BAD_REQUEST", fmt::format("the body is no valid {}: {}", known->name, plain.error().detail)});
+/// Returns the Idempotency-Key without its quotes; empty if the request has none.
+std::expected<ByteView, Refusal> idempotency_key(const http::Request& request) {
+  ByteView key = request.fields.single("Idempotency-Key");
+  if (key.size() > 2 && key.starts_with('"') && key.ends_with('"')) key = key.substr(1, key.size() - 2);
+  if (request.fields.count("Idempotency-Key") > 0 && (key.empty() || key.size() > RequestServer::kKeyMax))
+    return std::unexpected(Refusal{400, "BAD_REQUEST", "Idempotency-Key must occur once, with 1 to 255 bytes"});
+  return key;
+}
+
+/// Lines can be much longer than their body: each record of OTLP repeats its resource.
+LaneLimits limits_of(const settings::LineInput& input, size_t lane) {
+  constexpr uint64_t kGrowthMax = 4;
+  return {std::min<size_t>(kLanes.at(lane).body_max, input.request_max.value),
+          std::min<size_t>(kLanes.at(lane).lines_max,
+                           std::max(input.memory_max.value, kGrowthMax * input.request_max.value))};
 }
 
 }  // namespace
-
-Refusal refusal_of(const Error& error) {
-  return error.code == intake::errors::too_large ? Refusal{413, "TOO_LARGE", error.detail}
-                                                 : Refusal{400, "BAD_REQUEST", error.detail};
-}
 
 Result<std::unique_ptr<LineServer>> RequestServer::open(const LineServerContext& context,
                                                         std::unique_ptr<BodyReader> reader) {
@@ -111,6 +100,7 @@ RequestServer::RequestServer(const LineServerContext& context, std::unique_ptr<B
       crypto_(context.crypto),
       allowed_(context.settings),
       reader_(std::move(reader)),
+      threads_(context.lanes),
       keys_(context),
       // screen() has refused all other callers. The name decides whose connection it is.
       server_(
@@ -173,39 +163,81 @@ std::optional<http::Response> RequestServer::screen(const http::Request& request
 
 /// The server limits the bodies of open connections. This limit also counts the requests whose senders have left.
 void RequestServer::arrive(const http::ExchangePtr& exchange) {
+  if (closed_) return refuse(*exchange, unavailable(kClosed));
   if (*kept_bytes_ > 2 * settings_.memory_max.value + settings_.request_max.value)
     return refuse(*exchange, unavailable("the disk does not keep up"));
   const size_t bytes = exchange->body().size() + kRequestCost;
   *kept_bytes_ += bytes;
-  waiting_[sender_of(*exchange)].emplace_back(
-      exchange.get(), [owner = exchange, bytes, kept = kept_bytes_](http::Exchange*) { *kept -= bytes; });
+  const http::ExchangePtr counted(exchange.get(),
+                                  [owner = exchange, bytes, kept = kept_bytes_](http::Exchange*) { *kept -= bytes; });
+  enqueue(0, {counted, loop_.now()}, false);
   resume();
 }
 
-/// Returns the oldest request of the next sender with room, or null.
-http::ExchangePtr RequestServer::take_turn() {
-  if (!closed_ && (writes_letters_ || !gate_.writer() || gate_.full())) return nullptr;
-  if (lettered_.exchange) return lettered_.exchange;
-  auto it = waiting_.upper_bound(last_sender_);
-  for (size_t left = waiting_.size(); left > 0; --left, ++it) {
-    if (it == waiting_.end()) it = waiting_.begin();
-    if (!closed_ && !gate_.has_room(it->first)) continue;
-    last_sender_ = it->first;
-    http::ExchangePtr exchange = std::move(it->second.front());
-    it->second.pop_front();
-    if (it->second.empty()) waiting_.erase(it);
-    return exchange;
-  }
-  return nullptr;
+/// Skips the lanes that the body exceeds as it is.
+void RequestServer::enqueue(size_t lane, Queued request, bool first) {
+  while (request.exchange->body().size() > kLanes.at(lane).body_max) ++lane;
+  std::deque<Queued>& queue = lanes_.at(lane).waiting[sender_of(*request.exchange)];
+  queue.insert(first ? queue.begin() : queue.end(), std::move(request));
+  if (!expiry_->pending())
+    refuse_queued(kWaitMax, "the request has waited too long for the disk or for other requests");
 }
 
+/// Refuses the requests that have waited for this time, and repeats that each second. Nothing of them is stored.
+void RequestServer::refuse_queued(Duration waited, const std::string& reason) {
+  std::vector<http::ExchangePtr> late;
+  bool more = false;
+  for (Lane& lane : lanes_) {
+    for (auto& [sender, queue] : lane.waiting) {
+      for (Queued& request : queue)
+        if (loop_.now() - request.since >= waited) late.push_back(std::move(request.exchange));
+      std::erase_if(queue, [](const Queued& request) { return !request.exchange; });
+    }
+    std::erase_if(lane.waiting, [](const auto& entry) { return entry.second.empty(); });
+    more = more || !lane.waiting.empty();
+  }
+  if (more) expiry_->start(1s, [this, waited, reason] { refuse_queued(waited, reason); });
+  for (const http::ExchangePtr& exchange : late) refuse(*exchange, unavailable(reason));
+}
+
+/// Returns the oldest request of the next sender with room.
+std::optional<RequestServer::Queued> RequestServer::take_turn(Lane& lane) {
+  auto it = lane.waiting.upper_bound(lane.last_sender);
+  for (size_t left = gate_.full() ? 0 : lane.waiting.size(); left > 0; --left, ++it) {
+    if (it == lane.waiting.end()) it = lane.waiting.begin();
+    if (!gate_.has_room(it->first)) continue;
+    lane.last_sender = it->first;
+    Queued request = std::move(it->second.front());
+    it->second.pop_front();
+    if (it->second.empty()) lane.waiting.erase(it);
+    return request;
+  }
+  return std::nullopt;
+}
+
+/// A request only moves to later lanes here, so one pass finds all work.
 void RequestServer::resume() {
-  while (const http::ExchangePtr exchange = take_turn()) handle(exchange);
+  if (std::exchange(resuming_, true)) return;
+  for (size_t index = 0; index < lanes_.size(); ++index) {
+    Lane& lane = lanes_.at(index);
+    while (!closed_ && !lane.busy && gate_.writer()) {
+      if (lane.posted) {
+        advance(index, *lane.posted);
+      } else if (auto request = take_turn(lane)) {
+        begin(index, std::move(*request));
+      } else {
+        break;
+      }
+    }
+  }
+  resuming_ = false;
 }
 
 void RequestServer::close() {
   closed_ = true;
-  resume();
+  refuse_queued(Duration::zero(), kClosed);
+  for (Lane& lane : lanes_)
+    if (lane.posted) refuse(*lane.posted->exchange, unavailable(kClosed));
 }
 
 void RequestServer::count() {
@@ -213,55 +245,89 @@ void RequestServer::count() {
   counters.connections = server_.connections();
   const uint64_t refused = server_.counters().limited_requests;
   counters.bad_requests += refused - std::exchange(refused_by_server_, refused);
+  counters.busy_requests += server_.crowded_out() - std::exchange(crowded_out_, server_.crowded_out());
 }
 
-void RequestServer::handle(const http::ExchangePtr& exchange) {
-  const Lettered lettered = std::exchange(lettered_, {});  // take_turn() returns that request first
-  if (closed_) return refuse(*exchange, unavailable("the input is being closed"));
-  auto posted = read(exchange);
-  if (!posted) return refuse(*exchange, posted.error());
-  if (const auto first = writing_.find(posted->key); first != writing_.end()) return first->second.push_back(exchange);
-  const auto known = posted->key.empty() ? std::nullopt : keys_.find(posted->key);
-  const bool repeated = known && *known == posted->content.fingerprint;
+void RequestServer::begin(size_t lane, Queued request) {
+  const http::ExchangePtr exchange = request.exchange;
+  const auto key = idempotency_key(exchange->request());
+  if (!key) return refuse(*exchange, key.error());
+  Posted& posted = lanes_.at(lane).posted.emplace(Posted{std::move(request)});
+  posted.work = std::make_shared<RequestWork>(reader_, exchange, limits_of(settings_, lane));
+  posted.filters = gate_.writer()->category_filters();
+  if (const auto category = reader_->category_in_path(*exchange)) admit(posted, *category, nullptr);
+  if (key->empty()) return;
+  std::string scope;  // two senders may choose the same key, and one sender may use it for two categories
+  for (const ByteView part : {ByteView(exchange->caller().name), http::path_of(exchange->request().target), *key})
+    put_sized(scope, part);
+  posted.key = crypto_.digest(port::Hash::sha256, scope).substr(0, RequestKeys::kDigestBytes);
+}
+
+/// Does the next step of the request in a lane, or takes it out of that lane.
+void RequestServer::advance(size_t lane, Posted& posted) {
+  using Step = Posted::Step;
+  const std::shared_ptr<RequestWork> work = posted.work;
+  const bool outgrown = work->refusal && work->refusal->status == kTooLarge && lane < kLastLane;
+  if (outgrown || posted.filters != gate_.writer()->category_filters()) {  // a reload may have added a mask
+    posted.since = loop_.now();
+    enqueue(outgrown ? lane + 1 : lane, posted, !outgrown);
+    return lanes_.at(lane).posted.reset();
+  }
+  if (work->refusal) {
+    refuse(*posted.exchange, *work->refusal);
+    return lanes_.at(lane).posted.reset();
+  }
+  if (posted.step == Step::finish) return finish(lane, posted);
+  if (std::exchange(posted.step, Step::admit) == Step::read)
+    return run(lane, [work, keyed = !posted.key.empty()] { work->read(keyed); });
+  for (const auto& [category, masked] : std::exchange(work->noted, {})) admit(posted, category, masked);
+  posted.step = work->must_read_again() ? Step::read : Step::finish;
+  if (posted.step == Step::read) return;
+  leave_out_denied(posted);
+  for (const Lines& lines : work->content.lines) posted.events += lines.received();
+  if (work->end_reading()) run(lane, [work] { work->filter(); });
+}
+
+void RequestServer::run(size_t lane, port::Task work) {
+  port::JobPool* const thread = threads_.at(lane);
+  if (!thread) return work();
+  Lane& own = lanes_.at(lane);
+  PH_ASSERT(own.posted, "work belongs to a request");
+  // The exchange must end on the loop, also if this server has ended before the work.
+  auto done = [this, alive = alive_, &own, exchange = own.posted->exchange] {
+    if (!*alive) return;
+    own.busy = false;
+    resume();
+  };
+  own.busy = thread->run(settings_.name, std::move(work), loop_, std::move(done));
+  if (!own.busy) own.posted->work->refusal = unavailable("the node has too much work");
+}
+
+void RequestServer::finish(size_t lane, Posted& posted) {
+  const BodyReader::Content& content = posted.work->content;
+  if (const auto first = writing_.find(posted.key); first != writing_.end()) {
+    first->second.push_back(posted.exchange);
+    return lanes_.at(lane).posted.reset();
+  }
+  const auto known = posted.key.empty() ? std::nullopt : keys_.find(posted.key);
+  const bool repeated = known && *known == content.fingerprint;
+  Placed placed;
   std::optional<Refusal> refusal;
   if (!known)
     refusal = unavailable(known.error().to_string());
   else if (!*known)
-    refusal = place(*posted, lettered);
+    refusal = place(posted, placed);
   else if (!repeated)
     refusal = {422, "KEY_REUSED", "a request with other lines has used this Idempotency-Key"};
-  if (!posted->letters.empty()) return store_dead_letters(*posted);
+  if (!placed.letters.empty()) return store_dead_letters(lane, placed);
   InputCounters& counters = gate_.counters();
-  counters.received += posted->events + posted->content.rejected;
-  counters.refused += posted->content.rejected;
-  if (repeated) return repeat(*posted);
-  if (!refusal) return store(std::move(*posted));
-  counters.refused += posted->events;
-  refuse(*exchange, *refusal);
-}
-
-std::expected<RequestServer::Posted, Refusal> RequestServer::read(const http::ExchangePtr& exchange) {
-  const http::Request& request = exchange->request();
-  ByteView key = request.fields.single("Idempotency-Key");
-  if (key.size() > 2 && key.starts_with('"') && key.ends_with('"')) key = key.substr(1, key.size() - 2);
-  if (request.fields.count("Idempotency-Key") > 0 && (key.empty() || key.size() > kKeyMax))
-    return std::unexpected(Refusal{400, "BAD_REQUEST", "Idempotency-Key must occur once, with 1 to 255 bytes"});
-  PH_ASSIGN(Slice body, plain_body(exchange, settings_.request_max.value));
-  Posted out{.exchange = exchange};
-  const auto filter_of = [&](const std::string& category, const MaskedCategory& masked) {
-    return admit(out, category, masked).filter.get();
-  };
-  PH_ASSIGN(out.content, reader_->read({*exchange, std::move(body), !key.empty(), filter_of}));
-  leave_out_denied(out);
-  for (const Lines& lines : out.content.lines) out.events += lines.received();
-  if (out.events > kEventsMax)
-    return std::unexpected(Refusal{413, "TOO_LARGE", fmt::format("a request may have {} events", kEventsMax)});
-  if (key.empty()) return out;
-  std::string scope;  // two senders may choose the same key, and one sender may use it for two categories
-  for (const ByteView part : {ByteView(exchange->caller().name), http::path_of(request.target), key})
-    put_sized(scope, part);
-  out.key = crypto_.digest(port::Hash::sha256, scope).substr(0, RequestKeys::kDigestBytes);
-  return out;
+  counters.received += posted.events + content.rejected;
+  counters.refused += content.rejected + (refusal ? posted.events : 0);
+  if (refusal)
+    refuse(*posted.exchange, *refusal);
+  else
+    repeated ? repeat(posted) : store(posted, placed);
+  lanes_.at(lane).posted.reset();
 }
 
 bool RequestServer::forbids(const http::Request& request, const std::string& category) const {
@@ -271,30 +337,27 @@ bool RequestServer::forbids(const http::Request& request, const std::string& cat
 }
 
 /// A token cannot use up categories_max with categories that it may not send; place() refuses those.
-const Admission& RequestServer::admit(Posted& posted, const std::string& category, const MaskedCategory& masked) {
-  const auto [entry, is_new] = posted.admissions.try_emplace(category);
-  if (is_new)
-    entry->second = forbids(posted.exchange->request(), category)
-                        ? gate_.redact(category, masked)
-                        : gate_.admit(category, masked, posted.exchange->caller().name);
-  return entry->second;
+void RequestServer::admit(Posted& posted, const std::string& category, const MaskedCategory& masked) {
+  posted.work->admissions[category] = forbids(posted.exchange->request(), category)
+                                          ? gate_.redact(category, masked)
+                                          : gate_.admit(category, masked, posted.exchange->caller().name);
 }
 
 /// The rights are those for the name that the sender has chosen: redaction must not cost it its lines.
 bool RequestServer::denies(const Posted& posted, const Lines& lines) const {
   const http::Request& request = posted.exchange->request();
-  const Admission& admission = posted.admissions.at(lines.category);
+  const Admission& admission = posted.work->admissions.at(lines.category);
   return forbids(request, lines.category) || (admission.overflow && forbids(request, admission.category));
 }
 
 /// Removes the records that the token may not send, unless it may send none; place() refuses that request. They become
 /// no dead letters, because a retry of those would store them.
 void RequestServer::leave_out_denied(Posted& posted) const {
-  BodyReader::Content& content = posted.content;
+  BodyReader::Content& content = posted.work->content;
   const auto denied = [&](const Lines& lines) { return denies(posted, lines); };
   if (std::ranges::all_of(content.lines, denied)) return;
   if (const auto first = std::ranges::find_if(content.lines, denied); first != content.lines.end())
-    content.fault.append(content.fault.empty() ? "" : "; ").append(denial(posted.admissions.at(first->category)));
+    content.fault.append(content.fault.empty() ? "" : "; ").append(denial(posted.work->admissions.at(first->category)));
   for (const Lines& lines : content.lines) {
     if (!denied(lines)) continue;
     content.rejected += lines.received();
@@ -315,16 +378,16 @@ bool RequestServer::blocked_for_long(const std::string& category) {
   return now - blocked.since >= kOthersWaitMax;
 }
 
-/// Adds the categories that are left out to Posted::refused, or returns the refusal of the whole request. Lines that
+/// Adds the categories that are left out to `refused`, or returns the refusal of the whole request. Lines that
 /// could wait at their sender are left out only for the sake of other lines.
-std::optional<Refusal> RequestServer::check_obstacles(Posted& posted) {
+std::optional<Refusal> RequestServer::check_obstacles(const Posted& posted, Reasons& refused) {
   std::optional<Refusal> retry;
   bool others = false, recent = false;
   const std::string& name = posted.exchange->caller().name;
   const std::string sender = name.empty() ? "" : fmt::format("{} at input {}", name, settings_.name);
-  for (const Lines& lines : posted.content.lines) {
-    if (posted.refused.contains(lines.category)) continue;
-    const std::string& category = posted.admissions.at(lines.category).category;
+  for (const Lines& lines : posted.work->content.lines) {
+    if (refused.contains(lines.category)) continue;
+    const std::string& category = posted.work->admissions.at(lines.category).category;
     const auto obstacle = gate_.writer()->obstacle(category, sender);
     if (!obstacle) {
       blocked_.erase(category);
@@ -332,10 +395,10 @@ std::optional<Refusal> RequestServer::check_obstacles(Posted& posted) {
       continue;
     }
     gate_.note_obstacle(obstacle->reason);
-    if (!posted.content.divisible)
+    if (!posted.work->content.divisible)
       return obstacle->permanent ? Refusal{507, "INSUFFICIENT_STORAGE", obstacle->reason}
                                  : unavailable(obstacle->reason);
-    posted.refused[lines.category] = obstacle->reason;
+    refused[lines.category] = obstacle->reason;
     if (obstacle->permanent) continue;
     retry = unavailable(obstacle->reason);
     recent = !blocked_for_long(category) || recent;
@@ -343,102 +406,93 @@ std::optional<Refusal> RequestServer::check_obstacles(Posted& posted) {
   return others && !recent ? std::nullopt : retry;
 }
 
-/// Decides the categories of the lines and filters them, or returns the reason why they cannot be written now.
-/// `lettered`: the dead letters that are on disk, if the request is handled again.
-std::optional<Refusal> RequestServer::place(Posted& posted, const Lettered& lettered) {
-  BodyReader::Content& content = posted.content;
+/// Decides the categories of the lines, or returns the reason why they cannot be written now.
+std::optional<Refusal> RequestServer::place(const Posted& posted, Placed& placed) {
+  const BodyReader::Content& content = posted.work->content;
   for (const Lines& lines : content.lines) {
-    const Admission& admission = posted.admissions.at(lines.category);
-    if (admission.overflow && !lettered.exchange) gate_.note_overflow(lines.received());
+    const Admission& admission = posted.work->admissions.at(lines.category);
+    if (admission.overflow && !posted.lettered) gate_.note_overflow(lines.received());
     if (denies(posted, lines)) return Refusal{403, "FORBIDDEN", denial(admission)};
   }
-  posted.refused = lettered.refused;
-  if (auto refusal = check_obstacles(posted)) return refusal;
-  if (!lettered.exchange) add_bad_letters(posted);
-  std::vector<Lines> stored;
-  for (Lines& lines : content.lines) {
-    const Admission& admission = posted.admissions.at(lines.category);
-    const std::string own = std::exchange(lines.category, admission.category);
-    const bool left_out = posted.refused.contains(own);
-    if (left_out) posted.left_out += lines.count;
-    if (admission.filter && content.filter_lines) content.filter_lines(*admission.filter, lines);
+  placed.refused = posted.refused;
+  if (auto refusal = check_obstacles(posted, placed.refused)) return refusal;
+  const auto admitted = [&posted](Lines lines) {
+    const Admission& admission = posted.work->admissions.at(lines.category);
+    lines.category = admission.category;
     set_source(lines, *posted.exchange, admission);
-    if (!left_out)
-      stored.push_back(std::move(lines));
-    else if (!lettered.refused.contains(own) && lines.count > 0)
-      posted.letters.push_back({lines, fmt::format("input {}: {}", settings_.name, posted.refused[own])});
+    return lines;
+  };
+  for (const Lines& letters : content.dead_letters)
+    if (!posted.lettered && letters.count > 0)
+      placed.letters.push_back({admitted(letters), fmt::format("input {} refused {} of a request; {}", settings_.name,
+                                                               counted(content.rejected, "record"), content.fault)});
+  for (const Lines& lines : content.lines) {
+    const auto reason = placed.refused.find(lines.category);
+    if (reason == placed.refused.end()) {
+      placed.lines.push_back(admitted(lines));
+      continue;
+    }
+    placed.left_out += lines.received();
+    if (!posted.refused.contains(lines.category) && lines.count > 0)
+      placed.letters.push_back({admitted(lines), fmt::format("input {}: {}", settings_.name, reason->second)});
   }
-  content.lines = std::move(stored);
   return std::nullopt;
 }
 
-void RequestServer::add_bad_letters(Posted& posted) const {
-  BodyReader::Content& content = posted.content;
-  for (Lines& letters : content.dead_letters) {
-    const Admission& admission = posted.admissions.at(letters.category);
-    letters.category = admission.category;
-    if (admission.filter) {
-      content.filter_letters(*admission.filter, letters);
-      intake::mask_cut_strings(*admission.filter, letters);
-    }
-    set_source(letters, *posted.exchange, admission);
-    if (letters.count > 0)
-      posted.letters.push_back({letters, fmt::format("input {} refused {} of a request; {}", settings_.name,
-                                                     counted(content.rejected, "record"), content.fault)});
-  }
-}
-
 /// The letters precede the lines: after the commit of the key, a retry could no longer bring them. The request is then
-/// handled again, because a reload may have changed its route meanwhile.
-void RequestServer::store_dead_letters(const Posted& posted) {
+/// placed again, because its routes may have changed meanwhile. The lane waits, which limits the memory for letters.
+void RequestServer::store_dead_letters(size_t lane, const Placed& placed) {
   uint64_t count = 0;
-  for (const LineWriter::Refused& letter : posted.letters) count += letter.lines.count;
-  writes_letters_ = true;
+  for (const LineWriter::Refused& letter : placed.letters) count += letter.lines.count;
+  Lane& own = lanes_.at(lane);
+  own.busy = true;
   gate_.writer()->write_dead_letters(
-      posted.letters,
-      [this, alive = alive_, request = Lettered{posted.exchange, posted.refused}, count](const Result<>& outcome) {
+      placed.letters, [this, alive = alive_, &own, refused = placed.refused, count](const Result<>& outcome) {
         if (!*alive) return;
-        writes_letters_ = false;
+        PH_ASSERT(own.posted, "a busy lane keeps its request");
+        own.busy = false;
         if (outcome) {
           gate_.counters().dead_lettered += count;
-          lettered_ = request;
+          own.posted->lettered = true;
+          own.posted->refused = refused;
         } else {
           gate_.note_obstacle(outcome.error().to_string());
-          refuse(*request.exchange, unavailable("the dead letters cannot be written"));
+          own.posted->work->refusal = unavailable("the dead letters cannot be written");
         }
         resume();
       });
 }
 
-void RequestServer::store(Posted posted) {
-  BodyReader::Content& content = posted.content;
+void RequestServer::store(const Posted& posted, const Placed& placed) {
+  BodyReader::Content& content = posted.work->content;
+  const uint64_t events = posted.events - placed.left_out;
   if (content.lost > 0) gate_.note_lost(content.lost, content.fault);
-  if (posted.left_out > 0) {
-    const std::string reason = posted.refused.begin()->second + "; its records are dead letters";
+  if (placed.left_out > 0) {
+    const std::string reason = placed.refused.begin()->second + "; its records are dead letters";
     gate_.note_refusal(posted.exchange->peer().address, reason);
-    gate_.counters().refused += posted.left_out;
-    posted.events -= posted.left_out;
-    content.rejected += posted.left_out;
+    gate_.counters().refused += placed.left_out;
+    content.rejected += placed.left_out;
     content.fault.append(content.fault.empty() ? "" : "; ").append(reason);
   }
   if (content.rejected > 0)
     log_warn("input_records_refused",
              {{"input", settings_.name}, {"records", content.rejected}, {"reason", content.fault}});
-  const http::Response response = reader_->accepted(posted.exchange->request(), posted.events, content, false);
-  if (posted.events == 0 && (posted.refused.empty() || posted.key.empty())) return posted.exchange->respond(response);
+  const http::Response response = reader_->accepted(posted.exchange->request(), events, content, false);
+  if (events == 0 && (placed.refused.empty() || posted.key.empty())) return posted.exchange->respond(response);
   port::WriteBatch entries;
   if (!posted.key.empty()) {
     keys_.put(posted.key, content.fingerprint, entries);
     writing_[posted.key];
   }
-  gate_.write(sender_of(*posted.exchange), content.lines, std::move(entries),
-              [this, alive = alive_, &counters = gate_.counters(), exchange = posted.exchange, key = posted.key,
-               events = posted.events, response](const Result<>& outcome) {
+  gate_.write(sender_of(*posted.exchange), placed.lines, std::move(entries),
+              [this, alive = alive_, &counters = gate_.counters(), exchange = posted.exchange, key = posted.key, events,
+               response](const Result<>& outcome) {
                 if (!outcome) counters.refused += events;
                 if (!*alive) return;
                 outcome ? exchange->respond(response) : refuse(*exchange, unwritten(outcome.error()));
                 if (const auto same = writing_.extract(key))
-                  for (const http::ExchangePtr& each : same.mapped()) waiting_[sender_of(*each)].push_front(each);
+                  for (const http::ExchangePtr& each : same.mapped())
+                    closed_ ? refuse(*each, unavailable(kClosed)) : enqueue(0, {each, loop_.now()}, true);
               });
 }
 
@@ -446,8 +500,8 @@ void RequestServer::store(Posted posted) {
 void RequestServer::repeat(const Posted& posted) {
   gate_.counters().repeated += posted.events;
   committer_.copies().wait([exchange = posted.exchange,
-                            response = reader_->accepted(posted.exchange->request(), posted.events, posted.content,
-                                                         true)] { exchange->respond(response); });
+                            response = reader_->accepted(posted.exchange->request(), posted.events,
+                                                         posted.work->content, true)] { exchange->respond(response); });
 }
 
 void RequestServer::refuse(http::Exchange& exchange, const Refusal& refusal) {

@@ -21,6 +21,8 @@
 namespace ph::relay {
 namespace {
 
+constexpr size_t kTurnBytes = 1024UL * 1024;  // of decompressed frames; then other connections are read
+constexpr unsigned kReassureSeconds = 5;
 // A sender with a backlog fills its batches, which have at least 4 KiB, up to the last end of a line.
 constexpr size_t kBacklogFrameBytes = size_t{3} * 1024;
 
@@ -48,8 +50,12 @@ class LinkServer::Session : public port::ConnectionHandler,
   struct Account : link::ReceiverMemory::Account {
     explicit Account(Session& of) : session(of) {}
     Session& session;
-    uint64_t consumed = 0;  // bytes of its frames that are processed
+    uint64_t consumed = 0;        // bytes of its frames that are processed
+    std::string peer;             // its certificate or address
+    bool waits_for_room = false;  // for an arriving frame
     bool closed = false;
+
+    bool paused() const { return waiting() || waits_for_room; }
   };
 
   Session(LinkServer& server, uint64_t number, std::unique_ptr<port::Connection> connection)
@@ -60,7 +66,8 @@ class LinkServer::Session : public port::ConnectionHandler,
         requests_(server.options_.desk, server.options_.peers, std::bind_front(&Session::send, this)),
         last_input_(server.loop_.now()) {
     const port::Peer& peer = connection_->peer();
-    memory_->open(account_, peer.certificate_name.empty() ? security::peer_name(peer.address) : peer.certificate_name);
+    account_.peer = peer.certificate_name.empty() ? security::peer_name(peer.address) : peer.certificate_name;
+    memory_->open();
   }
 
   // --- port::ConnectionHandler
@@ -92,21 +99,33 @@ class LinkServer::Session : public port::ConnectionHandler,
   }
 
   port::Consumed on_data(port::Connection&, ByteView bytes) override {
-    if (account_.waiting() || resuming_) return {};
+    if (account_.paused() || resuming_) return {};
     last_input_ = server_.loop_.now();
+    const uint64_t turn_ends = account_.received() + kTurnBytes;
     size_t taken = 0;
     while (!closing_) {
       if (resuming_ || connection_->answers_full()) return {taken, 0};
+      if (account_.received() >= turn_ends && taken < bytes.size()) {
+        resuming_ = true;
+        connection_->pause_reading(true);
+        server_.loop_.post([weak = weak_from_this()] {
+          const auto self = weak.lock();
+          if (self) self->resuming_ = false;
+          if (self && !self->closing_) self->read_on();
+        });
+        continue;
+      }
       auto next = deltas_.peek(bytes.substr(taken));
       if (!next) {
         protocol_error(next.error().to_string());
         return {bytes.size(), 0};
       }
       link::Decoded* const decoded = &next->decoded;
-      if (!admitted_or_small(*decoded)) return {taken, 0};
+      if (!admitted_or_small(*decoded, bytes.size() - taken)) return {taken, 0};
       if (closing_) break;
       // In steps, so that a long frame over a slow way is seen to move.
-      if (decoded->consumed == 0) return {taken, std::min(decoded->wanted, bytes.size() - taken + kProgressStep)};
+      if (decoded->consumed == 0)
+        return {taken, std::min(decoded->wanted, bytes.size() - taken + FrameRoom::kStepBytes)};
       const ByteView whole = bytes.substr(taken, next->taken);
       if (auto* frame = std::get_if<link::Frame>(&decoded->frame)) {
         on_frame(*frame, decoded->consumed);
@@ -182,14 +201,16 @@ class LinkServer::Session : public port::ConnectionHandler,
     detached_ = true;
     drop();
   }
-  /// Its frame is admitted.
+  /// Its frame has room, or is admitted.
   void read_on() {
+    account_.waits_for_room = false;
     last_input_ = server_.loop_.now();
     connection_->pause_reading(false);
   }
   /// Returns true if the connection has given up its share of the memory, or its turn.
   bool became_idle(Instant now) { return !closing_ && memory_->look(account_, now); }
-  void check_time(Instant now) {
+  /// `reassure`: a sender that waits for memory gets a sign of progress now.
+  void check_time(Instant now, bool reassure) {
     const Peers* const peers = server_.options_.peers;
     if (closing_ || (got_.hello && peers && peers->revision() != rules_revision_ && !keeps_node_id())) return;
     if (reports_.misses_tallies(hello_)) return end("its rights have changed");
@@ -205,15 +226,12 @@ class LinkServer::Session : public port::ConnectionHandler,
       log_warn("link_handshake_timed_out", {{"peer", peer()}});
       closing_ = true;
       connection_->close(Duration::zero());
-    } else if (account_.waiting() || resuming_ || connection_->answers_full()) {
-      return;  // this node does not read
+    } else if (account_.paused() || resuming_ || connection_->answers_full()) {  // this node does not read
+      // With events in memory, their acknowledgement is the sign. If it does not come, the sender must fail over.
+      if (reassure && account_.paused() && account_.consumed >= account_.received())
+        send(link::Credit{account_.granted()});
     } else if (now - last_input_ > heartbeat + kIdleTimeout) {
       log_warn("link_session_silent", {{"peer", peer()}, {"node", hello_.name}});
-      closing_ = true;
-      connection_->close(Duration::zero());
-    } else if (account_.admitted() && memory_->waiting() > 0 && now - last_input_ > kStallTimeout) {
-      ++server_.stats_.stalled;
-      log_warn("link_frame_stalled", {{"peer", peer()}, {"node", hello_.name}});
       closing_ = true;
       connection_->close(Duration::zero());
     }
@@ -260,7 +278,7 @@ class LinkServer::Session : public port::ConnectionHandler,
   bool ready() const { return got_.hello && !closing_; }
   /// Returns true if the sender is connected, and not overdue. A gateway that loses power closes no connection.
   bool alive(Instant now) const {
-    const bool reads = !account_.waiting() && !resuming_;
+    const bool reads = !account_.paused() && !resuming_;
     return got_.hello && !closing_ && (!reads || now - last_input_ <= std::max(heartbeat, kPingEvery) + kOverdueAfter);
   }
   /// Whether its sender has asked about all of its streams: before anything else, and as soon as it is connected.
@@ -280,24 +298,39 @@ class LinkServer::Session : public port::ConnectionHandler,
 
  private:
   /// Whether the frame at the front may be read to its end. If not, nothing more is read until it is its turn.
-  bool admitted_or_small(const link::Decoded& decoded) {
+  bool admitted_or_small(const link::Decoded& decoded, size_t arrived) {
     uint64_t size = decoded.consumed ? decoded.consumed : decoded.wanted;
     if (!decoded.events && size <= kControlMax) return true;
     if (!got_.hello) {
       protocol_error("a frame before HELLO");
       return true;
     }
+    if (decoded.consumed == 0) {
+      if (decoded.events) account_.arriving(last_input_);
+      account_.waits_for_room = !server_.arriving_.reserve(number_, account_.peer, arrived, size);
+      if (!account_.waits_for_room) return true;
+      ++server_.stats_.memory_waits;
+      connection_->pause_reading(true);
+      schedule_flush();  // another frame may go on instead
+      return false;
+    }
     // A compressed frame needs memory for its uncompressed size before it is decompressed.
     if (const auto* frame = std::get_if<link::Frame>(&decoded.frame))
       if (const auto* events = std::get_if<link::Events>(frame); events && events->codec == link::codecs::zstd)
         size += std::min<uint64_t>(link::Decompressor::content_size(events->packed.view()), limits::kFrameMax);
-    if (account_.admitted_size() >= size || memory_->admit(account_, size, last_input_)) return true;
+    if (account_.admitted() || memory_->admit(account_, size, last_input_)) {
+      if (server_.arriving_.release(number_)) schedule_flush();
+      return true;
+    }
+    server_.arriving_.complete(number_);
     connection_->pause_reading(true);
     return false;
   }
   void close_account() {
     commands_.reset();
-    if (!std::exchange(account_.closed, true)) memory_->close(account_);
+    if (std::exchange(account_.closed, true)) return;
+    memory_->close(account_);
+    server_.arriving_.release(number_);
   }
 
   link::StreamKey key(StreamId stream) const { return {hello_.node, target_, stream}; }
@@ -575,7 +608,7 @@ class LinkServer::Session : public port::ConnectionHandler,
   bool closing_ = false;
   bool detached_ = false;
   bool flush_posted_ = false;
-  bool resuming_ = false;  // a RESUME waits for writes, or others get their turn after a STATEMENT
+  bool resuming_ = false;  // a RESUME waits for writes, or other connections get their turn
   struct {
     bool due = false;                            // changes wait until the peer has read
     std::optional<std::set<std::string>> asked;  // categories for which the peer requested filters
@@ -592,6 +625,7 @@ LinkServer::LinkServer(LinkServerOptions options, port::Loop& loop, port::Networ
       intake_(intake),
       staging_(staging),
       memory_(std::make_shared<link::ReceiverMemory>(options_.memory)),
+      arriving_(options_.memory),
       ticker_(loop.make_timer()),
       interest_timer_(loop.make_timer()) {
   if (staging_) staging_->asked_by([this] { return asked(); });
@@ -648,7 +682,7 @@ LinkServerStats LinkServer::stats() const {
   for (const auto& [number, session] : sessions_) s.connections += session->ready();
   s.memory = memory_->in_memory();
   s.memory_peak = memory_->peak();
-  s.memory_waits = memory_->waits();
+  s.memory_waits += memory_->waits();
   s.over_credit = memory_->over_credit();
   return s;
 }
@@ -736,15 +770,23 @@ Staging::Senders LinkServer::asked() const {
 /// Continues connections whose frames now have memory, or whose turn has come.
 void LinkServer::let_in() {
   const Instant now = loop_.now();
-  while (auto* account = memory_->let_in(now)) static_cast<Session::Account*>(account)->session.read_on();
+  while (const auto number = arriving_.next()) sessions_.at(*number)->read_on();
+  while (auto* account = memory_->let_in()) static_cast<Session::Account*>(account)->session.read_on();
   while (auto* account = memory_->next_turn(now)) static_cast<Session::Account*>(account)->session.flush();
 }
 
 void LinkServer::tick() {
   Instant now = loop_.now();
+  for (const uint64_t number : arriving_.review()) {
+    Session& session = *sessions_.at(number);
+    ++stats_.stalled;
+    log_warn("link_frame_stalled", {{"node", session.hello().name}});
+    session.end("its frame arrives too slowly, and other senders need the memory");
+  }
+  const bool reassure = ++ticks_ % kReassureSeconds == 0 && memory_->drains();
   bool freed = false;
   for (auto& [number, session] : sessions_) {
-    session->check_time(now);
+    session->check_time(now, reassure);
     freed |= session->became_idle(now);
   }
   if (freed)

@@ -7,8 +7,8 @@
 // new one: their buffered bytes can then no longer arrive after the RESUMED.
 //
 // Limits: connections_max, handshake timeout, idle timeout; one memory budget for the events of all sessions, enforced
-// by credit and by not reading frames without room (core/link/receiver_memory.h). If an incomplete frame makes no
-// progress while others wait for its memory, its connection is closed after kStallTimeout and counted.
+// by credit and by not reading frames without room (core/link/receiver_memory.h), and as much again for frames that are
+// arriving (core/intake/frame_room.h). A sender that waits for either gets its credit again, as a sign of progress.
 #pragma once
 
 #include <functional>
@@ -22,6 +22,7 @@
 #include "base/metrics.h"
 #include "codec/link/compression.h"
 #include "core/fleet/registry.h"
+#include "core/intake/frame_room.h"
 #include "core/link/receiver_memory.h"
 #include "core/link/reports.h"
 #include "port/loop.h"
@@ -94,10 +95,7 @@ struct LinkServerStats {
 static_assert(all_declared<LinkServerStats>());
 class LinkServer {
  public:
-  static constexpr size_t kControlMax = 64 * 1024;  // frames without events that are processed immediately
-  // bytes of a frame that arrive within kStallTimeout even at 50 kbit/s
-  static constexpr size_t kProgressStep = 128 * 1024;
-  static constexpr Duration kStallTimeout = 30s;
+  static constexpr size_t kControlMax = 64 * 1024;   // frames without events that are processed immediately
   static constexpr size_t kResumeStreamsMax = 1024;  // in one RESUME
   // further ones wait in the kernel: 2,000 agents may reconnect at once
   static constexpr size_t kAcceptsASecond = 150;
@@ -145,6 +143,8 @@ class LinkServer {
   Intake& intake_;
   Staging* staging_;
   std::shared_ptr<link::ReceiverMemory> memory_;  // shared, because closed sessions still release memory
+  FrameRoom arriving_;
+  unsigned ticks_ = 0;
   std::unique_ptr<port::Listener> listener_;
   std::map<uint64_t, std::shared_ptr<Session>> sessions_;  // in the order of arrival
   std::map<std::pair<NodeId, uint64_t>, Session*> channels_;

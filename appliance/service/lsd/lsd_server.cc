@@ -2,15 +2,16 @@
 
 #include <algorithm>
 
-#include "base/compression.h"
 #include "base/counted.h"
 #include "base/log.h"
 #include "base/stored_records.h"
 #include "codec/event/block.h"
 #include "codec/event/source.h"
 #include "codec/lsd/frames.h"
+#include "core/intake/line_parts.h"
 #include "core/security/peer_network.h"
 #include "service/events/append_lines.h"
+#include "service/lsd/lsd_unpack.h"
 
 namespace ph::relay {
 namespace {
@@ -23,7 +24,10 @@ constexpr std::string_view kParseError = "parse error: ";  // as real servers be
 /// A request from its frame to its answer.
 struct LsdServer::Request {
   std::weak_ptr<Session> session;
-  std::string answer;  // the frame of its offsets
+  std::string frame;  // a copy of its body, if it is unpacked later than it was read
+  size_t frame_bytes = 0;
+  size_t lane = 0;
+  Result<LsdContent> content;
   std::vector<event::Block> blocks;
   std::vector<size_t> routes;  // of the blocks
   std::vector<commit::Participant*> needs;
@@ -60,17 +64,15 @@ class LsdServer::Session : public port::ConnectionHandler, public std::enable_sh
         protocol_error(frame.error().to_string());
         break;
       }
-      if (frame->wanted > lsd::kHeaderBytes || frame->consumed > 0) {
-        const size_t part = std::min(frame->wanted, bytes.size() - taken + kFrameStep);
-        if (frame->wanted > kSmallFrame && !reserve(part)) return wait(taken);
-        if (frame->consumed == 0 && reserved_ > 0) {
-          if (!deadline_) deadline_ = moved_at_ + kFrameTimeout;
-          return {taken, part};
-        }
+      const size_t size = frame->consumed > 0 ? frame->consumed : frame->wanted;
+      const size_t arrived = std::min(size, bytes.size() - taken);
+      if (!reserve(arrived, size)) return wait(taken);
+      if (frame->consumed == 0) {
+        if (size > FrameRoom::kFreeBytes && !seconds_left_) seconds_left_ = kFrameTimeout / kRetryAfter;
+        return {taken, std::min(size, arrived + FrameRoom::kStepBytes)};
       }
-      if (frame->consumed == 0) return {taken, frame->wanted};
-      deadline_.reset();
-      if (!on_frame(*frame)) return wait(taken);
+      seconds_left_.reset();
+      on_frame(*frame);
       taken += frame->consumed;
     }
     return {bytes.size(), 0};
@@ -88,37 +90,40 @@ class LsdServer::Session : public port::ConnectionHandler, public std::enable_sh
 
   // --- for the server
   bool holds() const { return request_ && held_; }
-  /// Reads on with `room` for its frame. False: the session is closing.
-  bool go_on(size_t room) {
-    if (closing_) return false;
+  bool has_request() const { return request_ != nullptr; }
+  /// Its frame, or the lines of its request, have got room.
+  void go_on() {
     waits_for_room_ = false;
-    reserved_ = room;
-    moved_at_ = server_.loop_.now();
-    if (deadline_) deadline_ = moved_at_ + kFrameTimeout;  // the wait was not the client's
-    connection_->pause_reading(false);
-    return true;
+    request_ ? unpack_later() : connection_->pause_reading(false);
   }
   void try_again() {
     held_ = false;
     submit();
   }
-  void check_time(Instant now) {
-    if (closing_ || !deadline_ || waits_for_room_) return;
-    if (now > *deadline_) return protocol_error("a frame that did not come whole in time");
-    if (server_.room_.waiting() > 0 && now - moved_at_ > kStallTimeout)
-      protocol_error("a frame that stands still while others wait for its room");
+  /// Call it once a second. A wait for room is not the client's time.
+  void check_time() {
+    if (!closing_ && seconds_left_ && !waits_for_room_ && --*seconds_left_ < 0)
+      protocol_error("a frame that did not come whole in time");
+  }
+  void protocol_error(const std::string& what) {
+    ++server_.stats_.protocol_errors;
+    log_warn("lsd_protocol_error", {{"peer", peer()}, {"error", what}});
+    closing_ = true;
+    request_.reset();
+    free();
+    connection_->close(Duration::zero());
   }
   /// The lines of the request are durable, or must be tried again.
   void written(const Result<>& outcome) {
     if (closing_ || !request_) return;
     if (!outcome) return hold();
     ++server_.stats_.requests;
-    connection_->answer(request_->answer);
+    connection_->answer(request_->content->answer);
     done();
   }
   void shut() {
     if (closing_) return;
-    if (holds()) {
+    if (request_ && (held_ || preparing_)) {
       refuse(lsd::kShuttingDown);
       return close();
     }
@@ -135,97 +140,109 @@ class LsdServer::Session : public port::ConnectionHandler, public std::enable_sh
     return {taken, 0};
   }
 
-  /// Takes room for the first `bytes` of a large frame before they are read. False: the session waits for it.
-  bool reserve(size_t bytes) {
-    if (waits_for_room_) return false;
-    if (bytes <= reserved_) return true;
-    waits_for_room_ = !server_.room_.reserve(number_, security::peer_name(peer()), bytes);
-    if (waits_for_room_) return false;
-    reserved_ = bytes;
-    moved_at_ = server_.loop_.now();
-    return true;
+  /// Takes room for the bytes of a frame that have arrived. False: the session waits for it, or is closed.
+  bool reserve(size_t bytes, size_t size) {
+    if (size <= FrameRoom::kFreeBytes) return true;
+    waits_for_room_ = !server_.room_.reserve(number_, security::peer_name(peer()), bytes, size);
+    if (waits_for_room_ && server_.room_.crowded()) protocol_error("too many frames wait for memory");
+    server_.wake();
+    return !waits_for_room_ && !closing_;
   }
   void free() {
-    const bool waited = std::exchange(waits_for_room_, false);
-    if (std::exchange(reserved_, 0) > 0 || waited) server_.give_back(number_);
+    waits_for_room_ = false;
+    if (server_.room_.release(number_)) server_.wake();
   }
 
-  /// Returns false if there is no room for the inflated lines of the frame: it is read again when there is.
-  bool on_frame(const lsd::Frame& frame) {
-    if (server_.stopping_) return refuse(lsd::kShuttingDown), true;
-    if (!connection_->authenticated({}))
-      return protocol_error("the listener is full, most of it with this address"), true;
+  void on_frame(const lsd::Frame& frame) {
+    if (server_.stopping_) return refuse(lsd::kShuttingDown);
+    if (!connection_->authenticated({})) return protocol_error("the listener is full, most of it with this address");
     if (frame.id != lsd::kRequestNewEvents)
-      return refuse(std::string(kParseError) + "unknown message_id: " + std::to_string(frame.id)), true;
-    auto request = std::make_shared<Request>();
-    request->session = weak_from_this();
-    const uint64_t position = server_.position_;
-    size_t inflated = 0;
-    std::string fault = read(frame.body, *request, inflated);
-    if (!fault.empty()) return refuse(fault), true;
-    // The size of inflated lines is certain only now. One request at a time is read, so at most one is over the bound.
-    if (inflated > kSmallFrame && !reserve(frame.consumed + inflated)) {
-      server_.position_ = position;
-      return false;
+      return refuse(std::string(kParseError) + "unknown message_id: " + std::to_string(frame.id));
+    request_ = std::make_shared<Request>();
+    request_->session = weak_from_this();
+    request_->frame_bytes = frame.consumed;
+    request_->content = unpack_lsd_request(frame.body, kLanes.front().body_max);
+    preparing_ = true;
+    unpacked(frame.body);
+  }
+
+  /// Runs `work` in a lane, and then `done` if the request is still wanted.
+  void run(size_t lane, port::Task work, port::Task done) {
+    server_.run(lane, {weak_from_this(), std::move(work), std::move(done)});
+  }
+
+  void unpack_later() {
+    const size_t most = std::min(kLanes.at(request_->lane).body_max, kInflatedMax);
+    run(
+        request_->lane, [request = request_, most] { request->content = unpack_lsd_request(request->frame, most); },
+        [this] { unpacked({}); });
+  }
+
+  /// The size of the lines is certain only now. If they have no room, they are made again when they have.
+  /// `read`: the body, while it is still in the read buffer.
+  void unpacked(ByteView read) {
+    const std::shared_ptr<Request> request = request_;
+    const auto& content = request->content;
+    const bool too_large = !content && content.error().code == intake::errors::too_large;
+    if (!content && (!too_large || request->lane == kLastLane)) return refuse_request(content.error());
+    const size_t bytes = request->frame_bytes + (content ? content->expansion : 0);
+    if (content && reserve(bytes, bytes)) return filter();
+    if (closing_) return;
+    if (!read.empty()) request->frame = read;
+    request->content = LsdContent{};
+    if (!too_large) return;
+    ++request->lane;
+    unpack_later();
+  }
+
+  void filter() {
+    std::string().swap(request_->frame);
+    std::map<std::string, std::shared_ptr<const filter::Filter>> filters;  // by category
+    size_t bytes = 0;
+    for (const intake::Lines& lines : request_->content->lines) {
+      const EntryFilters* const all = server_.options_.filters;
+      auto filter = all ? all->filter_of(server_.options_.route_of(lines.category)) : nullptr;
+      if (!filter) continue;
+      filters[lines.category] = std::move(filter);
+      bytes += lines.text.size();
     }
-    request_ = std::move(request);
+    if (filters.empty()) return filtered();
+    size_t lane = 0;
+    while (bytes > kLanes.at(lane).body_max) ++lane;
+    auto work = [request = request_, filters = std::move(filters)] {
+      const auto apply = [&filters](intake::Lines& lines) {
+        if (const auto own = filters.find(lines.category); own != filters.end())
+          intake::apply_filter(*own->second, lines);
+      };
+      if (auto done = intake::filter_in_parts(request->content->lines, kLinesMax, apply); !done)
+        request->content = std::unexpected(std::move(done.error()));
+    };
+    run(lane, std::move(work), [this] { filtered(); });
+  }
+
+  void filtered() {
+    if (!request_->content) return refuse_request(request_->content.error());
+    preparing_ = false;
+    for (intake::Lines& lines : std::exchange(request_->content->lines, {})) add(std::move(lines), *request_);
     submit();
-    return true;
   }
 
-  /// Copies the lines out of the read buffer. Returns the error in the request; empty if it is valid.
-  std::string read(ByteView body, Request& request, size_t& inflated) {
-    std::string_view fault;
-    size_t begun = lsd::begin_frame(request.answer);
-    auto decoded = lsd::for_each_event(body, [&](const lsd::Event& e) {
-      lsd::put_offset(request.answer, e.token);
-      if (!fault.empty() || e.line_bytes == 0) return;
-      if (auto bad = event::category_fault(e.category); !bad.empty()) {
-        log_warn("lsd_event_refused", {{"peer", peer()}, {"reason", bad}});
-        fault = lsd::kWriteFailed;
-        return;
-      }
-      std::string payload;
-      if (!lines(e, inflated, payload)) fault = lsd::kWriteFailed;
-      if (!payload.empty() && fault.empty()) add(e.category, std::move(payload), request);
-    });
-    if (!decoded) return std::string(kParseError) + decoded.error().to_string();
-    if (fault.empty()) lsd::end_frame(request.answer, begun, lsd::kResponseOffsets);
-    return std::string(fault);
+  void refuse_request(const Error& why) {
+    const bool of_frame = why.code == lsd::errors::malformed;
+    if (!of_frame) log_warn("lsd_event_refused", {{"peer", peer()}, {"reason", why.detail}});
+    refuse(of_frame ? std::string(kParseError) + why.to_string() : std::string(lsd::kWriteFailed));
+    done();
   }
 
-  /// The event's lines, each with its newline. False: gzip that can't be inflated.
-  bool lines(const lsd::Event& e, size_t& inflated, std::string& payload) {
-    if (!e.compressed) payload.reserve(e.line_bytes + e.lines);
-    bool good = true;
-    lsd::for_each_line(e, [&](ByteView line) {
-      if (!good || line.empty()) return;
-      if (e.compressed) {
-        auto plain = gunzip(line, kInflatedMax - inflated);
-        if (!plain) {
-          log_warn("lsd_event_refused", {{"peer", peer()}, {"reason", plain.error().to_string()}});
-          good = false;
-          return;
-        }
-        inflated += plain->size();
-        payload += *plain;
-      } else {
-        payload += line;
-      }
-      if (!payload.empty() && payload.back() != '\n') payload.push_back('\n');
-    });
-    return good;
-  }
-
-  void add(ByteView category, std::string payload, Request& request) {
+  void add(intake::Lines lines, Request& request) {
     event::Block block;
-    block.category = category;
-    block.events = count_newlines(payload);
+    block.category = std::move(lines.category);
+    block.events = lines.count;
     block.accepted_at = server_.loop_.wall_now();
-    block.payload = Slice(std::move(payload));
+    block.payload = std::move(lines.text);
     const size_t route = server_.options_.route_of(block.category);
     if (EntryFilters* const filters = server_.options_.filters) {
-      filters->filter_lines(route, block.category, block.payload, block.events, request.dropped);
+      filters->note(route, block.category, lines.filtered, request.dropped);
       block.node_name = filters->node_name();
       block.file = event::encode_source({.peer = event::without_port(peer())});
       if (const auto& filter = filters->filter_of(route)) block.file = intake::masked_source(*filter, block.file);
@@ -276,18 +293,10 @@ class LsdServer::Session : public port::ConnectionHandler, public std::enable_sh
 
   void done() {
     request_.reset();
-    held_ = false;
+    held_ = preparing_ = false;
     free();
     if (server_.stopping_) return close();
     connection_->pause_reading(false);
-  }
-
-  void protocol_error(const std::string& what) {
-    ++server_.stats_.protocol_errors;
-    log_warn("lsd_protocol_error", {{"peer", peer()}, {"error", what}});
-    closing_ = true;
-    free();
-    connection_->close(Duration::zero());
   }
 
   void close() {
@@ -300,10 +309,9 @@ class LsdServer::Session : public port::ConnectionHandler, public std::enable_sh
   LsdServer& server_;
   const uint64_t number_;
   std::unique_ptr<port::Connection> connection_;
-  std::shared_ptr<Request> request_;  // being written, or waiting for room on disk
-  size_t reserved_ = 0;
-  std::optional<Instant> deadline_;  // of the large frame that is arriving
-  Instant moved_at_{};               // when it got room last
+  std::shared_ptr<Request> request_;     // until its answer
+  std::optional<int64_t> seconds_left_;  // for the large frame that is arriving
+  bool preparing_ = false;               // the request is being unpacked or filtered
   bool held_ = false;
   bool waits_for_room_ = false;  // in memory
   bool closing_ = false;
@@ -371,19 +379,52 @@ void LsdServer::ended(Session& session) {
   });
 }
 
-void LsdServer::give_back(uint64_t session) {
-  room_.release(session);
-  while (const auto next = room_.next()) {
-    const auto it = sessions_.find(next->first);
-    if (it == sessions_.end() || !it->second->go_on(next->second)) room_.release(next->first);
+/// Later, because a session that goes on can release room again.
+void LsdServer::wake() {
+  if (!room_.has_next()) return;
+  loop_.post([this, alive = alive_] {
+    if (!*alive) return;
+    while (const auto next = room_.next()) sessions_.at(*next)->go_on();
+  });
+}
+
+void LsdServer::run(size_t lane, Job job) {
+  if (!options_.lanes.at(lane)) {
+    job.work();
+    return job.done();
+  }
+  lanes_.at(lane).waiting.push_back(std::move(job));
+  run_next(lane);
+}
+
+void LsdServer::run_next(size_t lane) {
+  const auto wanted = [](const std::weak_ptr<Session>& weak) {
+    const auto session = weak.lock();
+    return session && session->has_request();
+  };
+  Lane& own = lanes_.at(lane);
+  while (!own.busy && !own.waiting.empty()) {
+    Job job = std::move(own.waiting.front());
+    own.waiting.pop_front();
+    if (!wanted(job.session)) continue;
+    auto done = [this, alive = alive_, lane, wanted, session = job.session, done = std::move(job.done)]() mutable {
+      if (!*alive) return;
+      if (wanted(session)) done();
+      lanes_.at(lane).busy = false;
+      run_next(lane);
+    };
+    own.busy = options_.lanes.at(lane)->run("lsd", std::move(job.work), loop_, std::move(done));
+    if (const auto session = own.busy ? nullptr : job.session.lock()) session->shut();
   }
 }
 
 void LsdServer::tick() {
-  Instant now = loop_.now();
+  for (const uint64_t number : room_.review())
+    sessions_.at(number)->protocol_error("a frame that arrives too slowly while others wait for its room");
+  wake();
   std::vector<std::shared_ptr<Session>> held;
   for (auto& [number, session] : sessions_) {
-    session->check_time(now);
+    session->check_time();
     if (session->holds()) held.push_back(session);
   }
   for (auto& session : held) session->try_again();

@@ -12,11 +12,14 @@
 // - A line without a newline at its end gets one. Empty elements are acknowledged and not written. The protocol has no
 //   origin, so repeated events are written again (at least once).
 //
-// Limits: connections_max; 16 MiB per frame; kFramesBytes for all frames above kSmallFrame with their decompressed
-// lines, others wait unread (frame_room.h). A large frame must arrive within kFrameTimeout, and while others wait, each
-// kFrameStep of it within kStallTimeout. kInflatedMax for the decompressed lines of a request.
+// Limits: connections_max; 16 MiB per frame; kFramesBytes for all frames with their decompressed lines, others wait
+// unread (frame_room.h). A large frame must arrive within kFrameTimeout, without its waits. kInflatedMax for the
+// decompressed lines of a request, and kLinesMax for all after their filter. Large requests are decompressed and
+// filtered off the loop (work_lanes.h).
 #pragma once
 
+#include <array>
+#include <deque>
 #include <functional>
 #include <map>
 #include <memory>
@@ -46,6 +49,7 @@ struct LsdServerOptions {
   size_t connections_max = limits::kLinkConnectionsMax;
   std::function<bool()> room = [] { return true; };  // space on the disk of the logs: DiskReserve::room()
   EntryFilters* filters = nullptr;                   // null: there are none
+  LaneThreads lanes{};
 };
 
 struct LsdServerStats {
@@ -86,12 +90,10 @@ struct LsdServerStats {
 static_assert(all_declared<LsdServerStats>());
 class LsdServer final : public Input {
  public:
-  static constexpr size_t kSmallFrame = 256 * 1024;
   static constexpr size_t kFramesBytes = 32 * 1024 * 1024;
   static constexpr size_t kInflatedMax = 32 * 1024 * 1024;
-  static constexpr size_t kFrameStep = 64 * 1024;
+  static constexpr size_t kLinesMax = 128UL * 1024 * 1024;
   static constexpr Duration kFrameTimeout = 60s;
-  static constexpr Duration kStallTimeout = 30s;
   static constexpr Duration kRetryAfter = 1s;
 
   LsdServer(LsdServerOptions options, port::Loop& loop, port::Network& network, port::KeyedStore& store,
@@ -112,13 +114,24 @@ class LsdServer final : public Input {
  private:
   class Session;
   struct Request;
+  struct Job {
+    std::weak_ptr<Session> session;
+    port::Task work;  // uses neither the session nor the server
+    port::Task done;
+  };
+  struct Lane {
+    std::deque<Job> waiting;
+    bool busy = false;
+  };
   port::ConnectionHandler* accepted(std::unique_ptr<port::Connection>&& connection);
   void ended(Session& session);
   std::string_view fault(const Request& request) const;
   bool full(const Request& request) const;
   void place(Request& request);
   void committed(const std::shared_ptr<Request>& request, const Result<>& outcome);
-  void give_back(uint64_t session);
+  void wake();
+  void run(size_t lane, Job job);
+  void run_next(size_t lane);
   void tick();
 
   LsdServerOptions options_;
@@ -132,6 +145,7 @@ class LsdServer final : public Input {
   std::unique_ptr<port::Listener> listener_;
   std::map<uint64_t, std::shared_ptr<Session>> sessions_;  // in the order of arrival
   FrameRoom room_{kFramesBytes};                           // for large frames
+  std::array<Lane, kLanes.size()> lanes_;
   bool stopping_ = false;
   std::unique_ptr<port::Timer> ticker_;
   LsdServerStats stats_;

@@ -260,24 +260,6 @@ TEST_F(LsdServerTest, large_frames_that_are_only_announced_delay_nobody) {
   EXPECT_EQ(other.answers.size(), 1U);
 }
 
-TEST(FrameRoom, leaves_half_of_it_to_other_addresses_and_lets_the_oldest_frame_finish) {
-  FrameRoom room(100);
-  EXPECT_TRUE(room.reserve(1, "a", 30));
-  EXPECT_TRUE(room.reserve(2, "a", 20));
-  EXPECT_FALSE(room.reserve(3, "a", 10)) << "half of it is used by a";
-  EXPECT_TRUE(room.reserve(4, "b", 40));
-  EXPECT_TRUE(room.reserve(1, "a", 90)) << "the oldest always goes on";
-  EXPECT_FALSE(room.reserve(4, "b", 41));
-  EXPECT_EQ(room.next(), std::nullopt);
-  room.release(1);
-  EXPECT_EQ(room.next(), (std::pair<uint64_t, size_t>{3, 10}));
-  EXPECT_EQ(room.next(), (std::pair<uint64_t, size_t>{4, 41}));
-  EXPECT_EQ(room.next(), std::nullopt);
-  EXPECT_EQ(room.waiting(), 0U);
-  for (uint64_t connection : {2, 3, 4, 5}) room.release(connection);
-  EXPECT_EQ(room.bytes(), 0U);
-}
-
 TEST_F(LsdServerTest, large_frames_are_served_in_turn_however_fast_a_client_comes_again) {
   start();
   std::string body(11 * 1024 * 1024, 'x');
@@ -308,12 +290,12 @@ TEST_F(LsdServerTest, inflated_lines_take_room_like_a_large_frame) {
   const size_t begun = lsd::begin_frame(small);
   lsd::put_compressed_event(small, "gz", {1, 1}, gzip(body));
   lsd::end_frame(small, begun, lsd::kRequestNewEvents);
-  ASSERT_LT(small.size(), LsdServer::kSmallFrame);
+  ASSERT_LT(small.size(), FrameRoom::kFreeBytes);
   disk.hold();
   std::deque<Client> clients;
   for (int i = 0; i < 4; ++i) clients.emplace_back(network, kOne).send(small);
   settle();
-  EXPECT_GE(server->stats().waiting, 2U);
+  EXPECT_EQ(server->stats().waiting, 1U) << "two fit into the room, and one is outside";
   disk.release();
   for (int i = 0; i < 10; ++i) settle();
   EXPECT_EQ(server->stats().waiting, 0U);

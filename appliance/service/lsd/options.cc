@@ -18,7 +18,8 @@ Result<> open_lsd_input(const InputContext& context, Inputs& to) {
                            .route_of = context.route_of,
                            .connections_max = from.connections_max,
                            .room = context.room,
-                           .filters = &context.filters};
+                           .filters = &context.filters,
+                           .lanes = context.lanes};
   auto server = std::make_unique<LsdServer>(std::move(options), context.loop, context.network, context.store,
                                             context.committer, context.files);
   PH_TRY(server->load());
