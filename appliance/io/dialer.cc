@@ -6,13 +6,14 @@
 
 #include <algorithm>
 #include <cerrno>
-#include <set>
+#include <map>
 #include <utility>
 
 #include "base/printable.h"
 #include "io/net_error.h"
 #include "io/socket.h"
 #include "io/socket_address.h"
+#include "io/tcp_info.h"
 
 namespace ph::io {
 namespace {
@@ -35,8 +36,8 @@ Addresses alternating(const Addresses& addresses) {
 
 /// The connection to one address.
 struct Dialer::Try final : EventTarget {
-  Try(Dialer& dialer, int socket, const boost::asio::ip::tcp::endpoint& peer)
-      : owner(dialer), descriptor(socket), to(peer), address(address_text(peer)) {}
+  Try(Dialer& dialer, int socket, const Target& peer)
+      : owner(dialer), descriptor(socket), to(peer), address(peer.choice.address) {}
   void on_event(uint32_t) override {
     if (descriptor < 0) return;
     const auto dialer = owner.shared_from_this();
@@ -45,7 +46,7 @@ struct Dialer::Try final : EventTarget {
 
   Dialer& owner;   // valid while there is a descriptor
   int descriptor;  // -1: the attempt has ended
-  boost::asio::ip::tcp::endpoint to;
+  Target to;
   std::string address;
   uint32_t watched = 0;
 };
@@ -57,6 +58,7 @@ Dialer::Dialer(LoopState& loop, port::Endpoint to, const port::ConnectOptions& o
       timeout_(options.connect_timeout),
       proxy_timeout_(std::max(options.handshake_timeout, loop.handshake_timeout)),
       redial_after_(options.redial_after),
+      path_(options.path),
       done_(std::move(done)),
       timer_(loop.timers) {}
 
@@ -70,27 +72,41 @@ void Dialer::start() {
   const auto address = boost::asio::ip::make_address(first.host, not_numeric);
   if (!not_numeric) return dial({address});
   last_ = Error{port::net_errors::timeout, first.to_string() + ": looking up the name", 0};
-  timer_.start(port::kLookupTimeout, [this] { finish(nullptr); });
+  Addresses known = loop_.resolver->last_known(first.host);
+  const Duration wait = known.empty() ? port::kLookupTimeout : kKnownNameWait;
+  timer_.start(wait, [this, known = std::move(known)] { dial(known); });
   loop_.resolver->resolve(first.host, [weak = weak_from_this()](const Result<Addresses>& found) {
     const auto self = weak.lock();
-    if (!self || !self->done_) return;
+    if (!self || self->dialed_at_) return;
     if (!found) self->last_ = found.error();
     self->dial(found.value_or(Addresses()));
   });
 }
 
 void Dialer::dial(const Addresses& addresses) {
+  dialed_at_ = loop_.now();
+  std::vector<boost::asio::ip::tcp::endpoint> ends;
+  std::vector<std::string> texts;
   for (const auto& address : alternating(addresses))
-    untried_.emplace(untried_.begin(), address, (proxy_ ? proxy_->at : to_).port);
+    texts.push_back(address_text(ends.emplace_back(address, (proxy_ ? proxy_->at : to_).port)));
+  PathMemory no_memory;
+  for (PathMemory::Choice& choice : (path_ ? *path_->memory : no_memory).choose(texts, loop_.now())) {
+    const auto& at = ends[choice.index];
+    if (at.address().is_loopback()) choice.segment_max = 0;
+    untried_.insert(untried_.begin(), {at, std::move(choice)});
+  }
+  if (path_) path_->addresses = ends.size();
   try_next();
 }
 
 /// Returns false if the attempt has failed at once.
-bool Dialer::begin(const boost::asio::ip::tcp::endpoint& to) {
-  const int descriptor = ::socket(to.protocol().family(), SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+bool Dialer::begin(const Target& to) {
+  if (path_) path_->choice = to.choice;
+  const int descriptor = ::socket(to.at.protocol().family(), SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
   int error = descriptor < 0 ? errno : 0;
   Try& attempt = *open_.emplace_back(std::make_shared<Try>(*this, descriptor, to));
-  if (error == 0 && ::connect(descriptor, to.data(), static_cast<socklen_t>(to.size())) != 0) error = errno;
+  if (error == 0) limit_tcp_segments(descriptor, to.choice.segment_max);
+  if (error == 0 && ::connect(descriptor, to.at.data(), static_cast<socklen_t>(to.at.size())) != 0) error = errno;
   if (error == 0 || error == EINPROGRESS || error == EINTR)
     error = loop_.watch(descriptor, attempt, attempt.watched, EPOLLOUT);
   if (error == 0) return true;
@@ -100,7 +116,11 @@ bool Dialer::begin(const boost::asio::ip::tcp::endpoint& to) {
 }
 
 void Dialer::try_next() {
-  for (bool begun = false; !begun && !untried_.empty(); untried_.pop_back()) begun = begin(untried_.back());
+  for (bool begun = false; !begun && !untried_.empty(); untried_.pop_back()) {
+    const Duration early = dialed_at_.value_or(Instant{}) + untried_.back().choice.delay - loop_.now();
+    if (!open_.empty() && early > Duration::zero()) return timer_.start(early, [this] { try_next(); });
+    begun = begin(untried_.back());
+  }
   if (open_.empty()) return finish(nullptr);
   if (!untried_.empty()) return timer_.start(std::min(kAttemptDelay, timeout_ / 2), [this] { try_next(); });
   await_answer(timeout_);
@@ -109,9 +129,9 @@ void Dialer::try_next() {
 void Dialer::await_answer(Duration left) {
   if (redial_after_ > Duration::zero() && left > redial_after_)
     return timer_.start(redial_after_, [this, left] {
-      std::set<boost::asio::ip::tcp::endpoint> silent;
-      for (const auto& attempt : open_) silent.insert(attempt->to);
-      for (const auto& to : silent)
+      std::map<std::string, Target> silent;
+      for (const auto& attempt : open_) silent.emplace(attempt->address, attempt->to);
+      for (const auto& [address, to] : silent)
         if (open_.size() < kRedialsOpenMax) begin(to);
       await_answer(left - redial_after_);
     });
@@ -131,6 +151,7 @@ void Dialer::answered(Try& attempt) {
   if (error == 0 && there == end_of(attempt.descriptor, ::getsockname)) error = ECONNREFUSED;
   if (error != 0) return give_up(attempt, net_error(attempt.address, error));
   set_stream_options(attempt.descriptor);
+  if (path_) *path_ = {path_->memory, attempt.to.choice, path_->addresses, true};
   proxy_ ? ask_proxy(attempt) : finish(&attempt);
 }
 
@@ -196,6 +217,7 @@ void Dialer::proxy_failed(const std::string& reason, int os_error) {
 void Dialer::finish(Try* winner) {
   const auto self = shared_from_this();
   timer_.cancel();
+  if (path_) path_->memory->dialed(path_->connected);
   if (proxy_ && !winner)
     last_ = Error{port::net_errors::proxy,
                   to_.to_string() + ": proxy " + proxy_->at.to_string() + ": " + port::connection_cause(last_),

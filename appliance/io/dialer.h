@@ -1,10 +1,11 @@
 // Dialer: makes the TCP connection of an outgoing Socket, directly or through an HTTP proxy. Private to this room.
 //
 // The addresses of a name are tried as RFC 8305 describes: the families alternate, the next attempt begins after
-// kAttemptDelay or at a failure, and earlier attempts stay open. The first connection wins.
+// kAttemptDelay or at a failure, and earlier attempts stay open. The first connection wins. With a
+// PathAttempt, the addresses that have failed come last, and later.
 //
-// Limits: port::kLookupTimeout for the name, connect_timeout after the beginning of the last attempt, and
-// the handshake timeout for the response of a proxy.
+// Limits: port::kLookupTimeout for the name, or kKnownNameWait if its last addresses are known; connect_timeout after
+// the beginning of the last attempt; and the handshake timeout for the response of a proxy.
 #pragma once
 
 #include <boost/asio/ip/tcp.hpp>
@@ -13,6 +14,7 @@
 #include <string>
 #include <vector>
 
+#include "base/path_memory.h"
 #include "io/loop_state.h"
 #include "port/network.h"
 
@@ -21,6 +23,7 @@ namespace ph::io {
 class Dialer final : public std::enable_shared_from_this<Dialer> {
  public:
   static constexpr Duration kAttemptDelay = 250ms;
+  static constexpr Duration kKnownNameWait = 2s;  // a later answer serves the next connection
   static constexpr size_t kProxyHeadMax = 16UL * 1024;
 
   struct Dialed {
@@ -39,8 +42,12 @@ class Dialer final : public std::enable_shared_from_this<Dialer> {
 
  private:
   struct Try;
+  struct Target {
+    boost::asio::ip::tcp::endpoint at;
+    PathMemory::Choice choice;
+  };
   void dial(const Addresses& addresses);
-  bool begin(const boost::asio::ip::tcp::endpoint& to);
+  bool begin(const Target& to);
   void try_next();
   void await_answer(Duration left);
   void answered(Try& attempt);
@@ -57,9 +64,11 @@ class Dialer final : public std::enable_shared_from_this<Dialer> {
   const Duration timeout_;
   const Duration proxy_timeout_;
   const Duration redial_after_;
+  const std::shared_ptr<PathAttempt> path_;  // may be null
   Done done_;
   LoopTimer timer_;
-  std::vector<boost::asio::ip::tcp::endpoint> untried_;  // the next one is the last
+  std::optional<Instant> dialed_at_;
+  std::vector<Target> untried_;  // the next one is the last
   std::vector<std::shared_ptr<Try>> open_;
   Error last_{port::net_errors::failed, "no address", 0};
   bool asked_ = false;  // the proxy

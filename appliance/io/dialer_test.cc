@@ -57,6 +57,30 @@ TEST(Dialer, the_lookup_of_a_name_does_not_use_the_connect_timeout) {
   EXPECT_TRUE(client.opened);
 }
 
+TEST(Dialer, uses_the_last_known_address_until_a_server_denies_the_name) {
+  IoLoop loop;
+  const Server server(loop);
+  const auto expect_opens = [&](bool opens) {
+    Recorder client;
+    client.connection = loop.connect({"known.example", server.at().port}, {}, client);
+    PH_EXPECT_SOON(loop, client.opened || client.closed);
+    EXPECT_EQ(client.opened, opens);
+  };
+  const auto fail_with = [&loop](int os_error) {
+    loop.state().resolver->replace_lookup([os_error](const std::string& host) -> Result<Addresses> {
+      return fail(port::net_errors::name, host, os_error);
+    });
+  };
+  resolve_to(loop, {"127.0.0.1"});
+  expect_opens(true);
+  fail_with(EAGAIN);
+  expect_opens(true);
+  fail_with(0);
+  expect_opens(false);
+  fail_with(EAGAIN);
+  expect_opens(false);
+}
+
 TEST(Dialer, a_later_address_wins_while_an_earlier_one_is_silent) {
   IoLoop loop;
   const FullListener silent;

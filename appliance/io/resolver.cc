@@ -22,7 +22,8 @@ Result<Addresses> look_up(const std::string& host) {
   int code = ::getaddrinfo(host.c_str(), nullptr, &hints, &raw);
   std::unique_ptr<addrinfo, void (*)(addrinfo*)> list(raw, &::freeaddrinfo);
   if (code == EAI_SYSTEM) return fail_errno(port::net_errors::name, host, errno);
-  if (code != 0) return fail(port::net_errors::name, host + ": " + ::gai_strerror(code));
+  const bool denied = code == EAI_NONAME || code == EAI_NODATA;
+  if (code != 0) return fail(port::net_errors::name, host + ": " + ::gai_strerror(code), denied ? 0 : EAGAIN);
   Addresses found;
   for (const addrinfo* a = list.get(); a && found.size() < kAddressesMax; a = a->ai_next) {
     boost::asio::ip::tcp::endpoint endpoint;
@@ -71,9 +72,10 @@ void Resolver::start(const std::string& host) {
   try {
     std::thread(std::move(work)).detach();
   } catch (const std::system_error& e) {
-    gate_->loop->post([gate = gate_, host, error = fail(port::net_errors::name, host + ": " + e.what()).error()] {
-      gate->resolver->finished(host, std::unexpected(error));
-    });
+    gate_->loop->post(
+        [gate = gate_, host, error = fail(port::net_errors::name, host + ": " + e.what(), EAGAIN).error()] {
+          gate->resolver->finished(host, std::unexpected(error));
+        });
   }
 }
 
@@ -86,7 +88,8 @@ void Resolver::finished(const std::string& host, const Result<Addresses>& found)
     start(next);
   }
   waiters_ -= answers.mapped().size();
-  for (auto& answer : answers.mapped()) answer(found);
+  const Result<Addresses> best = known_.update(host, found);
+  for (auto& answer : answers.mapped()) answer(best);
 }
 
 }  // namespace ph::io

@@ -6,7 +6,6 @@
 // kLookupWaitersMax callers, more are refused. Callers have their own timeouts.
 #pragma once
 
-#include <boost/asio/ip/address.hpp>
 #include <deque>
 #include <functional>
 #include <map>
@@ -16,6 +15,7 @@
 #include <vector>
 
 #include "base/result.h"
+#include "io/known_addresses.h"
 
 namespace ph::io {
 
@@ -24,8 +24,6 @@ struct LoopState;
 inline constexpr size_t kLookupsMax = 8;
 inline constexpr size_t kLookupWaitersMax = 4096;
 inline constexpr size_t kAddressesMax = 16;  // of one name; further ones are not tried
-
-using Addresses = std::vector<boost::asio::ip::address>;
 
 class Resolver {
  public:
@@ -38,8 +36,9 @@ class Resolver {
   Resolver(const Resolver&) = delete;
   Resolver& operator=(const Resolver&) = delete;
 
-  /// Calls `answer` later, on the loop.
+  /// Calls `answer` later, on the loop. If no name server answers, it gets the last known addresses.
   void resolve(const std::string& host, Answer answer);
+  Addresses last_known(const std::string& host) const { return known_.of(host); }
   void replace_lookup(Lookup lookup) { lookup_ = std::move(lookup); }
 
  private:
@@ -54,13 +53,14 @@ class Resolver {
 
   std::shared_ptr<Gate> gate_;
   Lookup lookup_;
+  KnownAddresses known_;
   std::map<std::string, std::vector<Answer>> waiting_;  // askers of each name that is looked up or queued
   std::deque<std::string> queued_;
   size_t running_ = 0;
   size_t waiters_ = 0;
 };
 
-/// getaddrinfo, here and now. Errors: net.name.
+/// getaddrinfo, here and now. Errors: net.name, with an os_error unless a server has said that there is no address.
 Result<Addresses> look_up(const std::string& host);
 
 }  // namespace ph::io

@@ -70,7 +70,10 @@ const port::Peer& ConnectionHandle::peer() const {
   return socket_->peer();
 }
 uint64_t ConnectionHandle::bytes_acked() const {
-  return socket_->bytes_acked();
+  return socket_->transmission().acked;
+}
+port::Transmission ConnectionHandle::transmission() const {
+  return socket_->transmission();
 }
 
 // --- port::Connection
@@ -173,8 +176,8 @@ void Socket::begin_flushing(Duration linger) {
   }
 }
 
-uint64_t Socket::bytes_acked() const {
-  return descriptor_ >= 0 ? tcp_bytes_acked(descriptor_) : 0;
+port::Transmission Socket::transmission() const {
+  return descriptor_ >= 0 ? tcp_transmission(descriptor_) : port::Transmission{};
 }
 
 // --- reading
@@ -444,7 +447,7 @@ void Socket::wait_writable() {
 /// a receiver without memory does; the timeouts of the protocol decide then.
 uint64_t Socket::output_progress() const {
   if (peer_.user) return output_->consumed();
-  return bytes_acked() + (listener_ ? 0 : tcp_bytes_received_at_rest(descriptor_));
+  return transmission().acked + (listener_ ? 0 : tcp_bytes_received_at_rest(descriptor_));
 }
 
 void Socket::watch_output() {

@@ -58,6 +58,7 @@ class ConnectionHandle final : public port::Connection {
   void close(Duration linger) override;
   const port::Peer& peer() const override;
   uint64_t bytes_acked() const override;
+  port::Transmission transmission() const override;
 
  private:
   std::shared_ptr<Socket> socket_;
@@ -87,7 +88,7 @@ class Socket final : public EventTarget, public std::enable_shared_from_this<Soc
   void close(Duration linger);
   void abandon();
   const port::Peer& peer() const { return peer_; }
-  uint64_t bytes_acked() const;
+  port::Transmission transmission() const;
 
   // For the loop.
   void on_event(uint32_t events) override;

@@ -5,6 +5,8 @@
 #include <netinet/in.h>
 #include <sys/socket.h>
 
+#include <algorithm>
+
 namespace ph::io {
 namespace {
 
@@ -18,8 +20,22 @@ tcp_info info_of(int descriptor) {
 
 }  // namespace
 
-uint64_t tcp_bytes_acked(int descriptor) {
-  return info_of(descriptor).tcpi_bytes_acked;
+port::Transmission tcp_transmission(int descriptor) {
+  const tcp_info info = info_of(descriptor);
+  return {.acked = info.tcpi_bytes_acked,
+          .pending = info.tcpi_unacked > 0 || info.tcpi_notsent_bytes > 0,
+          .repeats = std::max(info.tcpi_retransmits, info.tcpi_probes)};
+}
+
+Duration tcp_silence(int descriptor) {
+  const tcp_info info = info_of(descriptor);
+  const bool waits = info.tcpi_data_segs_out > 0 && info.tcpi_last_data_sent <= info.tcpi_last_data_recv;
+  return std::chrono::milliseconds(waits ? info.tcpi_last_data_recv : 0);
+}
+
+void limit_tcp_segments(int descriptor, uint16_t bytes) {
+  const int value = bytes;
+  if (value > 0) (void)::setsockopt(descriptor, IPPROTO_TCP, TCP_MAXSEG, &value, sizeof value);
 }
 
 uint64_t tcp_bytes_received_at_rest(int descriptor) {

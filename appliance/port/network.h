@@ -16,6 +16,10 @@
 #include "base/result.h"
 #include "base/time.h"
 
+namespace ph {
+struct PathAttempt;
+}
+
 namespace ph::port {
 
 /// "host:port" or "[v6]:port". Port 0 lets the kernel choose when listening. A host that begins with '/' is the path of
@@ -83,6 +87,13 @@ struct Consumed {
   size_t wanted = 0;  // minimum number of bytes, including the rest, for the next call; 0: any
 };
 
+/// State of the output that the kernel has taken.
+struct Transmission {
+  uint64_t acked = 0;    // see Connection::bytes_acked()
+  bool pending = false;  // the peer's kernel has not acknowledged all of it
+  unsigned repeats = 0;  // retransmissions or probes in a row without an answer
+};
+
 class Connection;
 
 class ConnectionHandler {
@@ -131,6 +142,11 @@ class Connection {
   /// Reports that the server has refused this node for a reason that only an operator can remove. Call it before
   /// close(). The network of an upstream then pauses its attempts (service/events/upstream_network.h).
   virtual void refused(const std::string& /*reason*/) {}
+  /// Reports that the server has taken events, or has answered a request as only the right one can. If a connection of
+  /// an upstream ends without this call, the next one prefers another address.
+  virtual void delivered() {}
+  /// Returns true if the next connection of an upstream could have another address of the same name.
+  virtual bool has_other_address() const { return false; }
   /// Returns the bytes that send() accepted and the kernel has not yet taken.
   virtual size_t unsent_bytes() const = 0;
   /// Requests on_drained() when unsent_bytes() <= mark.
@@ -143,6 +159,7 @@ class Connection {
   virtual const Peer& peer() const = 0;
   /// Returns the bytes that the peer's kernel has acknowledged (Linux: tcpi_bytes_acked): progress on a slow link.
   virtual uint64_t bytes_acked() const = 0;
+  virtual Transmission transmission() const { return {.acked = bytes_acked()}; }
 };
 
 /// Source of Peer::certificate_name: the CN of the subject, or the first alternative name of a type (RFC 5280 4.2.1.6).
@@ -172,7 +189,8 @@ struct ConnectOptions {
   // Not zero: while an attempt has no answer, a further one begins after this time, and the first answer wins. TCP
   // doubles the time between its SYNs, so a long connect_timeout alone would delay the end of an outage.
   Duration redial_after{};
-  bool tcp_keepalive = true;  // false: the protocol has a heartbeat of its own
+  bool tcp_keepalive = true;            // false: the protocol has a heartbeat of its own
+  std::shared_ptr<PathAttempt> path{};  // orders the addresses and limits the segments; null: as the system does
 };
 
 struct ListenOptions {

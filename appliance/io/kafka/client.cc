@@ -14,6 +14,7 @@
 #include <utility>
 
 #include "base/json_text.h"
+#include "io/kafka/broker_paths.h"
 #include "io/kafka/connection_chain.h"
 #include "io/kafka/failure_text.h"
 #include "io/kafka/library.h"
@@ -185,21 +186,25 @@ rd_kafka_resp_err_t note_answer(rd_kafka_t* /*handle*/, int /*socket*/, const ch
                                 int16_t api, int16_t /*version*/, int32_t /*correlation*/, size_t /*size*/,
                                 int64_t /*round_trip*/, rd_kafka_resp_err_t error, void* chain) {
   using enum ConnectionChain::Request;
-  constexpr int16_t kProduce = 0, kInitProducerId = 22;
+  constexpr int16_t kProduce = 0, kMetadata = 3, kInitProducerId = 22;
   const ConnectionChain::Request request = api == kProduce ? records : api == kInitProducerId ? producer_id : other;
   constexpr uint32_t kClosesFirstConnectionsSince = 0x020a0000;
   const bool passing = broker_id < 0 && kafka_library_version() >= kClosesFirstConnectionsSince;
   if (is_broker_thread && error == RD_KAFKA_RESP_ERR_NO_ERROR)
     static_cast<ConnectionChain*>(chain)->answered(passing ? std::nullopt : std::optional(broker_of_this_thread()),
                                                    request);
+  // A server that is no broker of this cluster can answer the handshake, too.
+  if (error == RD_KAFKA_RESP_ERR_NO_ERROR && (api == kProduce || api == kMetadata)) broker_path_delivered();
   return RD_KAFKA_RESP_ERR_NO_ERROR;
 }
 
 /// Makes the library tell `chain` about its connections.
 void watch_connections(rd_kafka_conf_t* settings, ConnectionChain& chain) {
   rd_kafka_conf_set_opaque(settings, &chain);
+  choose_broker_paths(settings);
   rd_kafka_conf_set_closesocket_cb(settings, [](int socket, void* own) {
     static_cast<ConnectionChain*>(own)->closed(broker_of_this_thread());
+    broker_path_ended(socket);
     return ::close(socket);
   });
   const auto on_new = [](rd_kafka_t* handle, const rd_kafka_conf_t*, void* own, char*, size_t) {
