@@ -189,6 +189,20 @@ def test_an_idle_server_is_healthy(net, hooks):
     assert not hook.requests
 
 
+def test_a_page_confirms_events_only_if_the_upstream_declares_it(net, hooks):
+    hook = hooks(lambda _: (200, b"<html><body>Thank you</body></html>"))
+    edge = edge_to(net, hook.url())
+    net.start()
+    writers.append(edge.source_dir / "app/a.log", b"one\n")
+    wait_until(lambda: len(hook.requests) > 1, 30, "a retry")
+    assert edge.total("delivered") == 0  # once
+    edge.stop()
+    edge.tables["upstream"][0]["answers_with_page"] = True
+    edge.write_config()
+    edge.start()
+    wait_until(lambda: edge.total("delivered") == 1, 30, edge.status)
+
+
 def test_categories_with_the_same_name_in_a_query_are_separated(net, hooks):
     hook = hooks(lambda _: (200, b""))
     edge = edge_to(net, hook.url("/?query=INSERT+INTO+{category}"))

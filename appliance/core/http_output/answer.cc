@@ -59,6 +59,7 @@ Outcome outcome_of(int status) {
     case 408:
     case 425:
     case 503:
+    case 511:  // of a captive portal (RFC 6585)
       return Outcome::busy;
     case 502:
     case 504:
@@ -215,6 +216,30 @@ bool is_for_people(const http::Response& response) {
 
 }  // namespace
 
+bool is_page(const http::Response& response) {
+  ByteView text = response.body;
+  if (text.starts_with("\xEF\xBB\xBF")) text.remove_prefix(3);
+  for (ByteView end; true; text.remove_prefix(text.find(end) + end.size())) {
+    text.remove_prefix(std::min(text.find_first_not_of(" \t\r\n"), text.size()));
+    if (!text.starts_with("<!--") && !text.starts_with("<?xml")) break;
+    end = text[1] == '!' ? "-->" : "?>";
+    if (!text.contains(end)) return false;
+  }
+  if (text.starts_with('<') && (text.contains("</html>") || text.contains("</HTML>"))) return true;
+  // Portals omit the optional tags, too.
+  static constexpr ByteView kStarts[] = {"<!doctype html", "<html", "<head", "<body", "<meta", "<title", "<script"};
+  return std::ranges::any_of(kStarts, [text](ByteView start) {
+    return text.size() > start.size() && equal_ignoring_case(text.substr(0, start.size()), start) &&
+           ByteView("> \t\r\n").contains(text[start.size()]);
+  });
+}
+
+bool proves_path(Format format, const http::Response& response, bool may_be_portal) {
+  if (response.status / 100 == 4) return response.status != 408 && !is_page(response);
+  return response.status / 100 == 2 && !(may_be_portal && is_page(response)) &&
+         (format == Format::lines || !is_for_people(response));
+}
+
 bool names_entries(ByteView reason) {
   return reason.contains("stream '") || reason.contains("entry size") || reason.contains("structured metadata");
 }
@@ -245,7 +270,7 @@ std::optional<Duration> parse_retry_after(ByteView value, WallTime now) {
   return std::min<Duration>(std::chrono::seconds(std::clamp<int64_t>(seconds, 0, 1'000'000)), kRetryAfterMax);
 }
 
-Answer read_answer(Format format, const http::Response& response, uint64_t events, WallTime now) {
+Answer read_answer(Format format, const http::Response& response, uint64_t events, WallTime now, bool may_be_portal) {
   Answer out;
   out.outcome = outcome_of(response.status);
   if (out.outcome == Outcome::accepted) {
@@ -255,6 +280,12 @@ Answer read_answer(Format format, const http::Response& response, uint64_t event
               .reason = reason_of(response.status, {},
                                   format == Format::otlp ? "a text, not a response of OTLP; check the address"
                                                          : "a text, not a response of Loki; check the address"),
+              .uncertain = events};
+    if (may_be_portal && is_page(response))
+      return {.outcome = Outcome::busy,
+              .reason = reason_of(response.status, {},
+                                  "a web page, as from a captive portal; if a server of lines confirms with it, set "
+                                  "upstream.answers_with_page"),
               .uncertain = events};
     if (format == Format::elasticsearch) read_bulk(response, events, out);
     if (format == Format::otlp) read_partial_success(response, events, out);

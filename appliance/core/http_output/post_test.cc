@@ -386,6 +386,20 @@ TEST(PostAnswer, depends_on_the_status) {
   EXPECT_EQ(answer(429, "slow\tdown\n").reason, "HTTP 429 Too Many Requests: slow\\x09down");
 }
 
+TEST(PostAnswer, is_that_of_a_portal_only_with_an_html_document) {
+  const auto outcome = [](const char* body, bool may_be_portal) {
+    const http::Response response{.status = 200, .body = body, .fields = {{"Content-Type", "text/html"}}};
+    return read_answer(Format::lines, response, 1, from_unix_ms(kTime), may_be_portal).outcome;
+  };
+  for (const char* page : {"<!DOCTYPE html><p>Log in", "\xEF\xBB\xBF\r\n<HTML lang=en>", "<!-- x --> <meta charset=x>",
+                           "<?xml version='1.0'?>\n<html>", "<br>Warning<html></html>"}) {
+    EXPECT_EQ(outcome(page, true), Outcome::busy) << page;
+    EXPECT_EQ(outcome(page, false), Outcome::accepted) << page;
+  }
+  for (const char* body : {"", "OK", "<b>OK</b>", "<?xml version='1.0'?><ok/>", "<header/>", "<!--", R"(["</html>"])"})
+    EXPECT_EQ(outcome(body, true), Outcome::accepted) << body;
+}
+
 TEST(PostAnswer, of_clickhouse_refuses_data_that_it_cannot_parse) {
   const auto outcome = [](const std::string& code, const std::string& body) {
     http::Response response{.status = 500, .body = body};

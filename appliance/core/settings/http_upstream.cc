@@ -119,6 +119,9 @@ std::vector<Key<HttpUpstream>> http_keys() {
            "Maximum size of a request's body before compression. For S3: of its events, and 16 MiB by default."),
       duration("batch_interval", &HttpUpstream::batch_interval, 10ms, std::chrono::hours(1),
                "Maximum time that events wait for further ones before they are sent together. Default for S3: 30 s."),
+      flag("answers_with_page", &HttpUpstream::answers_with_page,
+           "With format = \"lines\": the server confirms events with an HTML document. Otherwise such a response "
+           "without TLS counts as that of a captive portal, and the events are sent again."),
   };
 }
 

@@ -25,6 +25,7 @@ struct HttpUpstream {
   std::vector<std::string> otlp_records;  // masks of categories
   Bytes batch_max{1_MiB};
   Duration batch_interval = 1s;
+  bool answers_with_page = false;
   bool operator==(const HttpUpstream&) const = default;
 };
 

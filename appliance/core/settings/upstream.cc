@@ -205,7 +205,8 @@ std::vector<Key<Upstream>> link_keys() {
                "lookup of the name has 15 s in addition."),
       upstream_proxy_key(),
       duration("request_timeout", &Upstream::request_timeout, 1s, std::chrono::hours(1),
-               "Timeout without progress after which the events of a receiver go to another one."),
+               "Timeout without progress after which the events of a receiver go to another one. Half of it ends a "
+               "connection whose packets TCP repeats in vain."),
       flag("tls", &Upstream::tls,
            "Use TLS. Default: true if there is a [tls] table. For servers with URLs, the URL decides.")
           .like("true"),
@@ -360,6 +361,7 @@ const std::vector<KeyUse>& key_uses() {
       {"format", {http}},
       {"headers", {http, s3}},
       {"labels", {http}},
+      {"answers_with_page", {http}},
       {"otlp_records", {http}},
       {"fields", {http, s3}},
       {"batch_max", {http, s3}},

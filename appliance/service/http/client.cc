@@ -80,7 +80,9 @@ class Client::Line final : public port::ConnectionHandler {
       if (parser_.complete() && parser_.message().status < 200) {
         parser_ = new_parser();  // 100 Continue: the response follows
       } else if (parser_.complete()) {
-        reusable_ = to_.keep > Duration::zero() && parser_.message().keep_alive && taken == bytes.size();
+        const bool proven = !to_.proves_path || to_.proves_path(parser_.message());
+        if (proven) connection.delivered();
+        reusable_ = proven && to_.keep > Duration::zero() && parser_.message().keep_alive && taken == bytes.size();
         end(std::move(parser_.message()));
         return {bytes.size(), 0};
       } else if (*n == 0) {
@@ -98,7 +100,7 @@ class Client::Line final : public port::ConnectionHandler {
     else if (!busy_)
       return;
     else if (parser_.end())
-      end(std::move(parser_.message()));
+      end_with_connection(connection);
     else if (parser_.has_head())
       end(fail(client_errors::malformed, connection.peer().address + ": closed within the response"));
     else
@@ -111,6 +113,10 @@ class Client::Line final : public port::ConnectionHandler {
   void write(port::Connection& connection) {
     connection.send(Slice(std::exchange(head_, {})));
     if (!body_.empty()) connection.send(std::exchange(body_, {}));
+  }
+  void end_with_connection(port::Connection& connection) {
+    if (!to_.proves_path || to_.proves_path(parser_.message())) connection.delivered();
+    end(std::move(parser_.message()));
   }
   ResponseParser new_parser() const {
     ResponseParser parser(kResponseHeadMax, to_.response_max);

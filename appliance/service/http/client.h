@@ -40,6 +40,9 @@ struct Destination {
   bool extend = false;
   Duration keep{};  // time for which an unused connection stays open; zero: it is closed after the response
   std::optional<port::Proxy> proxy{};
+  /// Returns false if a response does not prove that this connection leads to a working server; it is then not used
+  /// again. Null: each response does.
+  std::function<bool(const Response&)> proves_path = {};
 };
 
 class Client {

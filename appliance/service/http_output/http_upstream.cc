@@ -179,7 +179,9 @@ http::Destination HttpUpstream::way_of(const Delivery& delivery) const {
           .server_name = options_.server_name,
           .extend = true,
           .keep = kKeepConnection,
-          .proxy = options_.proxy};
+          .proxy = options_.proxy,
+          .proves_path = [format = options_.body.format, portal = options_.may_meet_portal(delivery.server)](
+                             const http::Response& response) { return post::proves_path(format, response, portal); }};
 }
 
 void HttpUpstream::post_next(std::unique_ptr<Delivery> delivery) {
@@ -210,7 +212,9 @@ void HttpUpstream::conclude(std::unique_ptr<Delivery> delivery, post::Answer ans
   post::SizeEvidence& sizes = states_[delivery->server].sizes;
   const size_t bytes = delivery->body_bytes;
   const uint64_t events = delivery->events.events;
-  const bool cut = response ? response->status == 502 : response.error().code != http::client_errors::timeout;
+  const bool cut = response ? response->status == 502
+                            : response.error().code != http::client_errors::timeout &&
+                                  response.error().code != port::net_errors::stalled;
   if (cut && answer.outcome == unanswered) {
     if (sizes.cut(bytes, events)) return post_empty(std::move(delivery), std::move(answer));
   } else if (response) {
@@ -262,7 +266,8 @@ post::Answer HttpUpstream::classify(const Result<http::Response>& response, size
   state.unauthorized.reset();
   if (response->status == 401)
     state.unauthorized = {since, now + std::min((now - since) / kUnauthorizedShare, UpstreamNetwork::kRefusalPauseMax)};
-  post::Answer answer = post::read_answer(options_.body.format, *response, events, loop.wall_now());
+  post::Answer answer =
+      post::read_answer(options_.body.format, *response, events, loop.wall_now(), options_.may_meet_portal(index));
   const bool refusal = answer.outcome == too_large || answer.outcome == refused || answer.outcome == rejected ||
                        answer.faults.size() == events;
   ++(refusal ? stats_.refused : answer.outcome == accepted ? stats_.accepted : stats_.failed);

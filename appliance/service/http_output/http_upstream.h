@@ -43,6 +43,9 @@ struct HttpUpstreamOptions {
   bool gzip = false;
   std::optional<port::Proxy> proxy{};
   std::shared_ptr<IdConflicts> id_conflicts{};  // null, unless the server refuses known ids
+  bool answers_with_page = false;
+
+  bool may_meet_portal(size_t server) const { return !servers[server].tls && !answers_with_page; }
 };
 
 struct HttpUpstreamStats {

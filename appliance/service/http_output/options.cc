@@ -85,6 +85,7 @@ Result<HttpUpstreamOptions> http_upstream_options(const settings::Settings& sett
   out.connect_timeout = from.connect_timeout;
   out.proxy = proxy_of(from);
   out.request_timeout = from.request_timeout;
+  out.answers_with_page = from.http->answers_with_page;
   out.gzip = from.compress == settings::LinkCompress::gzip;
   return out;
 }

@@ -85,7 +85,10 @@ Client::Client(const settings::Upstream& upstream, const std::shared_ptr<port::T
                         .server_name = upstream.server_name,
                         .extend = true,
                         .keep = kKeepBucketConnection,
-                        .proxy = relay::proxy_of(upstream)});
+                        .proxy = relay::proxy_of(upstream),
+                        .proves_path = [](const http::Response& response) {
+                          return post::proves_path(post::Format::lines, response, true);
+                        }});
   }
 }
 
