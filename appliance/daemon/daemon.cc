@@ -17,6 +17,7 @@
 #include "io/descriptor_limit.h"
 #include "io/inotify.h"
 #include "io/process_memory.h"
+#include "io/proxy_variables.h"
 #include "io/text_file.h"
 #include "io/tls/signatures.h"
 #include "port/read_range.h"
@@ -165,6 +166,7 @@ Result<> Daemon::open_ports() {
   PH_ASSIGN(ports_->data_level, store_->data_level());
   ports_->machine.memory_bytes = io::memory_size();
   ports_->machine.clock_trusted = [this] { return wall_clock_trusted(files_); };
+  ports_->machine.proxy_variables = io::ignored_proxy_variables();
   ports_->machine.disk_run = disk_run(files_, settings_->node.data_dir);
   if (has_virtual_clock(files_)) ports_->machine.host_clock = [this] { return hardware_time(files_); };
   ports_->read_secret = io::read_secret;

@@ -401,11 +401,17 @@ void AlarmRules::add_protocol_alarms(std::vector<admin::Alarm>& to) const {
   relay::Conditions conditions;
   if (const Receiver* receiver = assembly_.events().receiver())
     for (const auto& input : receiver->inputs()) input->add_conditions(conditions);
-  for (const relay::UpstreamOutput* upstream : assembly_.events().targets().upstreams()) {
+  const Targets& targets = assembly_.events().targets();
+  for (const relay::UpstreamOutput* upstream : targets.upstreams()) {
     const relay::UpstreamStatus s = upstream->status();
     if (s.unreachable())
-      add(to, "upstream_unreachable", "upstream " + s.name, "no receiver reachable (" + reasons_of(s) + ")");
+      add(to, "upstream_unreachable", "upstream " + s.name,
+          "no receiver reachable (" + reasons_of(s) + ")" + targets.failure_note(s.name));
+    const size_t first = conditions.size();
     upstream->add_conditions(s, conditions);
+    for (relay::Condition& c : std::span(conditions).subspan(first))
+      if (c.code == std::string_view("receiver_unreachable"))
+        c.text += targets.failure_note(s.name, std::string_view(c.about).substr(c.about.rfind(' ') + 1));
   }
   if (tally::PathAudit* const audit = assembly_.events().audit()) audit->auditor().add_conditions(conditions);
   for (relay::Condition& c : conditions) add(to, c.code, std::move(c.about), std::move(c.text), c.count);

@@ -39,6 +39,7 @@ struct Machine {
   std::string disk_run{};
   relay::HostClock host_clock{};       // null, unless this is a virtual machine with a hardware clock
   size_t source_files_max = SIZE_MAX;  // lowers the number of files that the agent tracks
+  std::string proxy_variables{};       // a note about those that are set in the environment; empty: none
 };
 
 /// The ports of the broker.

@@ -91,7 +91,10 @@ std::string reasons_of(const relay::UpstreamStatus& upstream) {
 
 std::string cause_of_stall(const EventPlane& events, const std::string& target) {
   for (const relay::UpstreamOutput* u : events.targets().upstreams())
-    if (const relay::UpstreamStatus s = u->status(); s.name == target) return reasons_of(s);
+    if (const relay::UpstreamStatus s = u->status(); s.name == target) {
+      const std::string reasons = reasons_of(s);
+      return reasons.empty() ? reasons : reasons + events.targets().failure_note(target);
+    }
   chunk::FilesSink* files = events.files();
   if (!files || target != "files") return {};
   if (std::string alarm = files->stats().alarm; !alarm.empty()) return alarm;

@@ -9,6 +9,7 @@
 #include "service/bridge/options.h"
 #include "service/events/files_target.h"
 #include "service/events/mqtt_target.h"
+#include "service/events/proxy.h"
 #include "service/http_output/options.h"
 #include "service/kafka/options.h"
 #include "service/link/command_inbox.h"
@@ -187,7 +188,7 @@ Result<> Targets::open_mqtt(const TargetsContext& context) {
 Result<> Targets::open_link(const settings::Upstream& from, const TargetsContext& context) {
   PH_ASSIGN(auto upstream,
             relay::open_link_output(
-                output_context(from, context, new_network(context.ports), *renewed_ids_), context.incarnation,
+                output_context(from, context, new_network(from, context.ports), *renewed_ids_), context.incarnation,
                 context.interest.remote(), context.interest.categories_of(from.name),
                 letter_options(from.name, sources_of(from.name, context), context.ports, context.storage)));
   PH_ASSIGN(auto inbox, open_inbox(from, context, *commands_, *retained_));
@@ -204,18 +205,27 @@ Result<> Targets::open_link(const settings::Upstream& from, const TargetsContext
 Result<> Targets::open_server(const settings::Upstream& from, const TargetsContext& context) {
   const auto* const protocol = std::ranges::find(kOutputProtocols, from.protocol, &OutputProtocol::protocol);
   PH_ASSERT(protocol != std::end(kOutputProtocols), "each protocol of the settings has a row");
-  PH_ASSIGN(auto upstream, protocol->open(output_context(from, context, new_network(context.ports), *renewed_ids_)));
+  PH_ASSIGN(auto upstream,
+            protocol->open(output_context(from, context, new_network(from, context.ports), *renewed_ids_)));
   upstreams_.push_back(upstream.get());
   outputs_.push_back(std::move(upstream));
   return {};
 }
 
-port::Network& Targets::new_network(const Ports& ports) {
-  return *networks_.emplace_back(std::make_unique<relay::UpstreamNetwork>(ports.loop, ports.network));
+port::Network& Targets::new_network(const settings::Upstream& upstream, const Ports& ports) {
+  relay::UpstreamNetwork::Options options{upstream.request_timeout, upstream.metered,
+                                          relay::proxy_advice(upstream, ports.machine.proxy_variables)};
+  return *(networks_[upstream.name] =
+               std::make_unique<relay::UpstreamNetwork>(std::move(options), ports.loop, ports.network));
 }
 
 void Targets::forget_refusals() const {
-  for (const auto& network : networks_) network->forget_refusals();
+  for (const auto& [name, network] : networks_) network->forget_refusals();
+}
+
+std::string Targets::failure_note(const std::string& upstream, std::string_view server) const {
+  const auto found = networks_.find(upstream);
+  return found == networks_.end() ? std::string() : found->second->failure_note(server);
 }
 
 void Targets::start() {

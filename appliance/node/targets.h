@@ -71,15 +71,17 @@ class Targets {
   relay::RetainedExchange* retained() const { return retained_.get(); }
   /// Lets upstreams try refusing servers again, because credentials may have changed.
   void forget_refusals() const;
+  /// Returns relay::UpstreamNetwork::failure_note() of an upstream.
+  std::string failure_note(const std::string& upstream, std::string_view server = {}) const;
 
  private:
-  port::Network& new_network(const Ports& ports);
+  port::Network& new_network(const settings::Upstream& upstream, const Ports& ports);
   Result<> open_mqtt(const TargetsContext& context);
   Result<> open_link(const settings::Upstream& from, const TargetsContext& context);
   Result<> open_server(const settings::Upstream& from, const TargetsContext& context);
 
   const settings::Settings& settings_;
-  std::vector<std::unique_ptr<relay::UpstreamNetwork>> networks_;  // one for each upstream
+  std::map<std::string, std::unique_ptr<relay::UpstreamNetwork>> networks_;  // by upstream
   std::shared_ptr<relay::CommandSwitch> commands_;
   std::unique_ptr<relay::RetainedExchange> retained_;
   std::shared_ptr<void> connections_watch_;

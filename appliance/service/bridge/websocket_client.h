@@ -39,6 +39,7 @@ class WebSocketClient final : public port::Connection, private port::ConnectionH
   void notify_below(size_t mark) override { inner_->notify_below(mark); }
   void pause_reading(bool paused) override { inner_->pause_reading(paused); }
   void refused(const std::string& reason) override { inner_->refused(reason); }
+  void delivered() override { inner_->delivered(); }
   void close(Duration linger) override;
   const port::Peer& peer() const override { return inner_->peer(); }
   uint64_t bytes_acked() const override { return inner_->bytes_acked(); }

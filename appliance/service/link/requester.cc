@@ -27,7 +27,7 @@ class Requester::SideLink final : public port::ConnectionHandler {
     open_ = true;
     connection.send_copy(std::exchange(unsent_, {}));
   }
-  port::Consumed on_data(port::Connection&, ByteView bytes) override {
+  port::Consumed on_data(port::Connection& connection, ByteView bytes) override {
     for (size_t taken = 0; !ended_;) {
       auto decoded = link::decode(bytes.substr(taken));
       if (!decoded) {
@@ -36,8 +36,10 @@ class Requester::SideLink final : public port::ConnectionHandler {
       }
       if (decoded->consumed == 0) return {taken, decoded->wanted};
       taken += decoded->consumed;
-      if (auto* answer = std::get_if<link::Answer>(std::get_if<link::Frame>(&decoded->frame)))
+      if (auto* answer = std::get_if<link::Answer>(std::get_if<link::Frame>(&decoded->frame))) {
+        connection.delivered();
         owner_.answered(receiver_, std::move(*answer));
+      }
     }
     return {bytes.size(), 0};
   }

@@ -241,6 +241,8 @@ class Upstream::Link : public port::ConnectionHandler {
         reporter_->acknowledged();
         note_dead(ack->stream, ack->dead);
       }
+      if (std::holds_alternative<link::Ack>(frame) || std::holds_alternative<link::Pong>(frame))
+        connection_->delivered();
       if (const auto* hold = std::get_if<link::Hold>(&frame)) up_.parking_.held(*hold);
       up_.sender_->received(index_, frame, up_.loop_.now());
     }

@@ -72,6 +72,7 @@ class LsdUpstream::Link final : private port::ConnectionHandler {
     if (!error && !request_.answered_by(std::move(std::get<std::vector<lsd::Token>>(*answer))))
       return fail("an answer to something else than was asked");
     state = State::free;
+    connection_->delivered();
     unsigned& refusals = up_.addresses_[address_].refusals;
     refusals = error ? refusals + 1 : 0;
     ++(error ? up_.stats_.refused : up_.stats_.requests);

@@ -48,12 +48,14 @@ class SyslogOutput final : public DeliveryProtocol, private port::ConnectionHand
       if (flight.end <= acked_) flight.settles_at = std::min(flight.settles_at, now + kSettleTime);
     // TLS adds bytes, so `end` is a lower bound. While the connection is stuck, the last bytes may be missing.
     const bool flows = flights_.back().end <= acked_ || progress_at_ == now;
-    for (; flows && !flights_.empty() && flights_.front().settles_at <= now; flights_.pop_front())
+    for (; flows && !flights_.empty() && flights_.front().settles_at <= now; flights_.pop_front()) {
+      connection_->delivered();
       flights_.front().done({});
+    }
     if (!flows && now - progress_at_ > timeout_) {
       const std::string reason = "the server has read nothing within the request timeout";
       // The kernel of a frozen server would confirm the first events of each new connection, too.
-      if (servers.size() > 1 || now - progress_at_ > timeout_ + kFrozenMax)
+      if (servers.size() > 1 || connection_->has_other_address() || now - progress_at_ > timeout_ + kFrozenMax)
         fail(reason);
       else if (std::exchange(servers[server_].ready, false))
         server_failed(server_, reason);
