@@ -8,7 +8,9 @@
 #include "core/fleet/messages.h"
 #include "core/settings/server_url.h"
 #include "daemon/daemon.h"
+#include "daemon/path_probe.h"
 #include "io/loop.h"
+#include "io/proxy_variables.h"
 #include "service/events/proxy.h"
 #include "service/link/handshake.h"
 
@@ -31,6 +33,8 @@ class ConnectionProbe final : public port::ConnectionHandler {
       : node_(std::move(node)),
         upstream_(upstream.name),
         address_(std::move(address)),
+        advice_(relay::proxy_advice(upstream, io::ignored_proxy_variables())),
+        path_(loop, upstream, address_, node_, [this](const std::string& fault) { end(fault); }),
         timer_(loop.make_timer()),
         is_link_(upstream.protocol == settings::Protocol::link) {}
 
@@ -46,23 +50,25 @@ class ConnectionProbe final : public port::ConnectionHandler {
     return {{"upstream", upstream_},
             {"address", address_},
             {"connected", connected()},
-            {"result", !connected()    ? fault_
+            {"result", !connected()    ? fault_ + (advice_.empty() ? "" : "; " + advice_)
                        : name_.empty() ? "connected, without TLS"
                                        : "connected to " + name_}};
   }
 
   void on_open(port::Connection& connection) override {
     name_ = connection.peer().certificate_name;
-    if (!is_link_) return timer_->start(kRefusalTime, [this] { end({}); });
-    timer_->start(kGreetingTime, [this] { end(greeted_ ? "" : "connected, but no greeting: " + advice()); });
+    if (!is_link_) return timer_->start(kRefusalTime, [this] { accepted(); });
+    timer_->start(kGreetingTime, [this] { greeted_ ? accepted() : end("connected, but no greeting: " + advice()); });
     // With this count of hops, a relay answers itself.
     const link::Ask ask{
         .id = 1, .hops = limits::kHopsMax, .origin = node_, .body = peer::pack(fleet::StandingRequest{})};
     relay::send_frame(connection, link::encode(ask));
   }
   port::Consumed on_data(port::Connection& connection, ByteView bytes) override {
+    if (path_.started()) return {path_.on_data(bytes), 0};
+    if (!is_link_ && bytes.starts_with("HTTP/")) end("a web server answers unasked: is this a captive portal?");
     size_t taken = 0;
-    while (is_link_ && !done_) {
+    while (is_link_ && !done_ && !path_.started()) {
       const auto next = link::decode(bytes.substr(taken));
       if (!next) {
         end("the peer speaks another protocol: " + advice());
@@ -76,11 +82,12 @@ class ConnectionProbe final : public port::ConnectionHandler {
     return {bytes.size(), 0};
   }
   void on_close(port::Connection&, const Error& why) override {
-    const bool accepted = timer_->pending();
-    if (accepted && is_link_ && !greeted_) return end("closed without a greeting: " + advice());
-    end(accepted ? "closed by the receiver: is this the right port, does it use TLS, and does it accept this node's "
-                   "certificate?"
-                 : port::connection_cause(why));
+    if (path_.started()) return path_.on_close(why);
+    const bool opened = timer_->pending();
+    if (opened && is_link_ && !greeted_) return end("closed without a greeting: " + advice());
+    end(opened ? "closed by the receiver: is this the right port, does it use TLS, and does it accept this node's "
+                 "certificate?"
+               : port::connection_cause(why));
   }
 
  private:
@@ -94,11 +101,16 @@ class ConnectionProbe final : public port::ConnectionHandler {
       std::string fault = relay::handshake_fault(*hello, peer, {});
       if (fault.empty()) fault = relay::outdated_receiver(*hello);
       // Without TLS, a receiver has no certificate to check, and answers no request.
-      if (!fault.empty() || !peer.encrypted) end(printable(fault));
+      if (!fault.empty()) return end(printable(fault));
+      if (!peer.encrypted) accepted();
     } else if (const auto* const answer = std::get_if<link::Answer>(&frame)) {
       const bool refused = answer->status == link::Answer::Status::refused && !answer->body.contains("too many relays");
-      end(refused ? "refused by the receiver: " + printable(answer->body) : "");
+      refused ? end("refused by the receiver: " + printable(answer->body)) : accepted();
     }
+  }
+  void accepted() {
+    timer_->cancel();
+    path_.start(*connection_);
   }
   void end(std::string fault) {
     if (done_) return;
@@ -107,7 +119,8 @@ class ConnectionProbe final : public port::ConnectionHandler {
     timer_->cancel();
   }
 
-  std::string node_, upstream_, address_, name_, fault_;
+  std::string node_, upstream_, address_, advice_, name_, fault_;
+  PathProbe path_;
   std::unique_ptr<port::Timer> timer_;
   std::unique_ptr<port::Connection> connection_;
   const bool is_link_;
@@ -151,7 +164,8 @@ Result<boost::json::array> try_receivers(const settings::Settings& settings) {
       longest = std::max(longest, upstream.connect_timeout);
     }
   const auto done = [&] { return std::ranges::all_of(probes, [](const auto& probe) { return probe->done(); }); };
-  loop.run_until(done, port::kLookupTimeout + longest + 3 * io::kHandshakeTimeout + kGreetingTime);
+  loop.run_until(done,
+                 port::kLookupTimeout + longest + 3 * io::kHandshakeTimeout + kGreetingTime + PathProbe::kTimeout);
   boost::json::array rows;
   for (const auto& probe : probes) rows.push_back(probe->row());
   return rows;

@@ -87,7 +87,7 @@ Result<> Api::open(const TlsContexts& tls) {
   add_broker_routes();
   add_dashboard();
   probes_ = std::make_unique<Probes>(
-      parts_.ports.loop, parts_.assembly, in_use().log.level,
+      parts_.ports.loop, parts_.ports.network, parts_.assembly, in_use().log.level,
       [this](const std::string& target) { return node::cause_of_stall(parts_.assembly.events(), target); });
   probes_->add_routes(routes_);
   flush_ = std::make_unique<FlushApi>(node::Flush::Parts{parts_.ports.loop, parts_.assembly.events(),

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/stored_records.h"
+#include "daemon/portal_check.h"
 
 namespace ph {
 namespace {
@@ -41,6 +42,10 @@ std::string test_category(const settings::Route& route) {
 
 // --- the self-test
 
+SelfTests::SelfTests(port::Loop& loop, port::Network& network, const node::Assembly& assembly, Cause cause)
+    : loop_(loop), network_(network), assembly_(assembly), cause_(std::move(cause)) {}
+SelfTests::~SelfTests() = default;
+
 void SelfTests::run(const http::ExchangePtr& exchange) {
   const auto timeout = admin::self_test_timeout(exchange->body());
   if (!timeout)
@@ -69,6 +74,23 @@ void SelfTests::run(const http::ExchangePtr& exchange) {
 void SelfTests::test_paths(const RunPtr& run) {
   for (admin::SelfTestRow& row : run->rows)
     if (row.cause.empty()) test_path(run, row);
+  portal_checks_.clear();
+  for (const settings::Upstream& upstream : assembly_.events().settings().upstreams) look_for_portal(run, upstream);
+}
+
+void SelfTests::look_for_portal(const RunPtr& run, const settings::Upstream& upstream) {
+  const auto looks_well = [name = upstream.name](const admin::SelfTestRow& row) {
+    return row.target == name && row.cause.empty();
+  };
+  if (std::ranges::none_of(run->rows, looks_well)) return;
+  auto check = PortalCheck::start(loop_, network_, upstream, run->timeout, [run, looks_well](const std::string& sign) {
+    for (admin::SelfTestRow& row : run->rows)
+      if (looks_well(row)) row.cause = sign;
+    end_path(run);
+  });
+  if (!check) return;
+  ++run->missing;
+  portal_checks_.push_back(std::move(check));
 }
 
 void SelfTests::test_path(const RunPtr& run, admin::SelfTestRow& row) {
@@ -123,7 +145,8 @@ void SelfTests::end_path(const RunPtr& run) {
 
 // --- all probes
 
-Probes::Probes(port::Loop& loop, const node::Assembly& assembly, LogLevel configured, SelfTests::Cause cause)
+Probes::Probes(port::Loop& loop, port::Network& network, const node::Assembly& assembly, LogLevel configured,
+               SelfTests::Cause cause)
     : log_level_(loop, configured),
       traces_(loop,
               [&assembly]() -> port::PacketTracer* {
@@ -131,7 +154,7 @@ Probes::Probes(port::Loop& loop, const node::Assembly& assembly, LogLevel config
                 return broker ? &broker->broker().tracer() : nullptr;
               }),
       taps_(loop, [&assembly](const std::string& route) { return tap_points(assembly.events(), route); }),
-      self_tests_(loop, assembly, std::move(cause)),
+      self_tests_(loop, network, assembly, std::move(cause)),
       watch_(assembly.events().watch([this](bool open) { taps_.paths_changed(open); })) {}
 
 void Probes::add_routes(http::Router& router) {
