@@ -12,8 +12,9 @@ def encoded(name):
 
 
 class NameServer(socketserver.UDPServer):
-    def __init__(self):
-        super().__init__(("127.0.0.1", 0), None)
+    def __init__(self, port=0):
+        super().__init__(("127.0.0.1", port), None)
+        self.silent = False
         self.address, self.records = f"127.0.0.1:{self.server_address[1]}", []
         threading.Thread(target=self.serve_forever, daemon=True).start()
 
@@ -28,6 +29,8 @@ class NameServer(socketserver.UDPServer):
         self.records.append((encoded(name) + struct.pack("!HH", SRV, 1), struct.pack("!HHH", 0, 0, port) + encoded(target)))
 
     def finish_request(self, request, client_address):
+        if self.silent:
+            return
         query = request[0]
         question = query[12:query.index(0, 12) + 5]
         answers = [head + struct.pack("!IH", 0, len(data)) + data for head, data in self.records if head == question]

@@ -50,6 +50,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
 
 
 class Model:
+    endpoint = "127."  # the start of its own name; any other Host names a bucket
+
     def __init__(self, port, name, logins):
         """`logins`: key id -> (secret, session token or None)."""
         self.port, self.name, self.logins = port, name, logins
@@ -120,7 +122,7 @@ class Model:
     def answer(self, request):
         path, _, query = request.path.partition("?")
         path, query, host = unquote(path), dict(parse_qsl(query, True)), request.headers["Host"]
-        name, _, key = (path[1:] if host.startswith("127.") else host.split(".")[0] + path).partition("/")
+        name, _, key = (path[1:] if host.startswith(self.endpoint) else host.split(".")[0] + path).partition("/")
         self.requests.append((request.command, key))
         if early := self.refusal(request, path, query) or self.before(request.command, key):
             return early
