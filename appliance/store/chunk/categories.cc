@@ -27,7 +27,8 @@ constexpr std::string_view kTooMany = "too many categories";
 
 Result<> Categories::load() {
   Result<> outcome;
-  std::vector<std::string> names, forgotten;
+  // The files are examined after the scan, which holds a lock of the store: a share may answer late.
+  std::vector<std::pair<std::string, bool>> entries;  // with true if the names of its chunks are old
   port::WriteBatch old;
   PH_TRY(store_.scan(kCategoryKeys, [&](ByteView key, ByteView value) {
     const std::string name(key.substr(kCategoryKeys.size()));
@@ -36,14 +37,17 @@ Result<> Categories::load() {
       outcome = std::unexpected(entry.error());
       return false;
     }
-    if (!gone(name))
-      names.push_back(name);
-    else if (entry && names_are_old(*entry))
-      forgotten.push_back(name);
+    entries.emplace_back(name, entry && names_are_old(*entry));
     return true;
   }));
   PH_TRY(outcome);
-  for (const std::string& name : names) get(name);
+  std::vector<std::string> forgotten;
+  for (const auto& [name, is_old] : entries) {
+    if (!gone(name))
+      get(name);
+    else if (is_old)
+      forgotten.push_back(name);
+  }
   for (const std::string& name : forgotten) {
     old.remove(category_key(name));
     const ChunkRecords records(store_, name);
@@ -58,12 +62,12 @@ Result<> Categories::load() {
 }
 
 Result<bool> Categories::all_gone() const {
-  bool all = false;
+  std::vector<std::string> names;
   PH_TRY(store_.scan(kCategoryKeys, [&](ByteView key, ByteView) {
-    all = gone(std::string(key.substr(kCategoryKeys.size())));
-    return all;
+    names.emplace_back(key.substr(kCategoryKeys.size()));
+    return true;
   }));
-  return all;
+  return !names.empty() && std::ranges::all_of(names, [this](const std::string& name) { return gone(name); });
 }
 
 /// Returns whether nothing is left of the category's files.
