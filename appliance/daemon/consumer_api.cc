@@ -42,7 +42,7 @@ struct ConsumerApi::Parts {
         disks(ports.loop, ports.store, assembly.storage().committer(), assembly.peers()),
         context{ports.loop,
                 jobs,
-                ports.files,
+                ports.any_files(),
                 ports.store,
                 assembly.storage().consumers(),
                 leases,
@@ -53,7 +53,8 @@ struct ConsumerApi::Parts {
                   return receiver && !receiver->dir.empty() ? &*receiver : nullptr;
                 },
                 [this] { return disks.lost(); },
-                chunk::context_directory(assembly.settings()->node.data_dir)} {}
+                chunk::context_directory(assembly.settings()->node.data_dir),
+                [&ports](const std::string& path) { return ports.on_share(path); }} {}
 
   LazyJobs jobs{1024};
   consumers::Leases leases;

@@ -105,6 +105,7 @@ Daemon::~Daemon() {
   for (auto& t : worker_threads_)
     if (t.joinable()) t.join();
   // Jobs of the disk thread refer to objects that are destroyed before it.
+  if (shares_) shares_->end();
   if (disk_) disk_->finish();
 }
 
@@ -147,35 +148,42 @@ void Daemon::warn_of_limits() const {
 
 Result<> Daemon::open_ports() {
   const std::string& dir = settings_->node.data_dir;
-  PH_TRY(files_.make_directories(dir));
+  PH_TRY(files_->make_directories(dir));
   for (const char* name : {"spool", "staged", "copies", "dead-letters", "files", "tail-copies"})
-    files_.keep_private(dir + "/" + name);
+    files_->keep_private(dir + "/" + name);
   PH_ASSIGN(store_, io::LevelStore::open_in(dir));
-  PH_TRY(adopt_copied_data(*settings_, files_, *store_));
+  PH_TRY(adopt_copied_data(*settings_, *files_, *store_));
   PH_TRY(follow_gateway_name(*settings_, *store_));
-  const auto membership = members::read_record(files_, dir);  // the membership reports a damaged record
+  const auto membership = members::read_record(*files_, dir);  // the membership reports a damaged record
   PH_TRY(host::replace_records(*store_, dir, membership && membership->in_cluster()));
   disk_ = std::make_unique<io::IoDiskQueue>(loop_);
+  shares_ = std::make_unique<io::IoShares>(loop_, *disk_, files_, dir);
   PH_TRY(lock_directories(*settings_));
   const auto make_watcher = [this](port::WatchFn watch) -> Result<std::unique_ptr<port::Watcher>> {
     PH_ASSIGN(auto watcher, io::IoWatcher::make(loop_, std::move(watch)));
     return std::unique_ptr<port::Watcher>(std::move(watcher));
   };
-  ports_.emplace(
-      node::Ports{loop_, loop_, *disk_, guarded_.others, *store_, crypto_, make_watcher, this_machine(files_), {}});
+  ports_.emplace(node::Ports{loop_, loop_, *disk_, *files_, *store_, crypto_, make_watcher, this_machine(*files_), {}});
   PH_ASSIGN(ports_->data_level, store_->data_level());
   ports_->machine.memory_bytes = io::memory_size();
-  ports_->machine.clock_trusted = [this] { return wall_clock_trusted(files_); };
   ports_->machine.proxy_variables = io::ignored_proxy_variables();
-  ports_->machine.disk_run = disk_run(files_, settings_->node.data_dir);
-  if (has_virtual_clock(files_)) ports_->machine.host_clock = [this] { return hardware_time(files_); };
+  ports_->machine.clock_trusted = [this] { return wall_clock_trusted(*files_); };
+  ports_->machine.disk_run = disk_run(*files_, settings_->node.data_dir);
+  if (has_virtual_clock(*files_)) ports_->machine.host_clock = [this] { return hardware_time(*files_); };
   ports_->read_secret = io::read_secret;
   ports_->make_signatures = [](std::shared_ptr<port::TlsContext> tls) {
     return std::make_unique<io::TlsSignatures>(std::move(tls));
   };
   ports_->kafka = &kafka_;
   ports_->input_lanes = {nullptr, &input_lanes_.front(), &input_lanes_.back()};
-  ports_->source_files = &guarded_.sources;
+  ports_->shares = shares_.get();
+  ports_->lock_on_share = [this](port::Strand& strand, const std::string& directory,
+                                 const std::string& use) -> Result<> {
+    if (locks_.contains(directory)) return {};
+    PH_ASSIGN(auto lock, shares_->lock(strand, directory, use));
+    locks_[directory] = std::move(lock);
+    return {};
+  };
   ports_->cluster_host = cluster_host_.get();
   if (node::needs_broker(*settings_)) open_broker_ports();
   return {};
@@ -222,18 +230,18 @@ void Daemon::watch_loops() {
   watchdog_ = std::make_unique<host::Watchdog>(loop_, std::move(workers));
 }
 
+/// A directory on a share is locked later, by the strand that uses it.
 Result<> Daemon::lock_directories(const settings::Settings& from) {
   const auto lock = [this](const std::string& directory, const std::string& use) -> Result<> {
-    if (locks_.contains(directory)) return {};
+    if (locks_.contains(directory) || !shares_->locate(directory).share.empty()) return {};
     PH_ASSIGN(locks_[directory], io::DirectoryLock::take(directory, use));
     return {};
   };
   if (from.receiver && !from.receiver->dir.empty() && !locks_.contains(from.receiver->dir)) {
-    files_.share(from.receiver->dir);
-    PH_TRY(files_.make_directories(from.receiver->dir));
+    files_->share(from.receiver->dir);
+    if (shares_->locate(from.receiver->dir).share.empty()) PH_TRY(files_->make_directories(from.receiver->dir));
     PH_TRY(lock(from.receiver->dir, "receiver.dir"));
   }
-  if (from.receiver) guarded_.others.guard(from.receiver->dir);
   return from.agent && !from.agent->dir.empty() ? lock(from.agent->dir, "agent.dir") : Result<>();
 }
 

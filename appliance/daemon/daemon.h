@@ -30,8 +30,7 @@
 #include "io/level_store.h"
 #include "io/loop.h"
 #include "io/posix_files.h"
-#include "io/receiver_share_guard.h"
-#include "io/share_guard.h"
+#include "io/shares.h"
 #include "io/tls/crypto.h"
 #include "io/tls/tls.h"
 #include "node/assembly.h"
@@ -107,17 +106,14 @@ class Daemon {
   std::string queue_decisions_;
   io::IoLoop loop_;
   std::unique_ptr<io::IoDiskQueue> disk_;
-  io::PosixFiles files_;
-  struct {
-    io::ShareGuard sources;
-    io::ReceiverShareGuard others;
-  } guarded_{io::ShareGuard(files_), io::ReceiverShareGuard(files_)};
+  const std::shared_ptr<io::PosixFiles> files_ = std::make_shared<io::PosixFiles>();  // a hung call outlives the daemon
+  std::unique_ptr<io::IoShares> shares_;
   io::KafkaClient kafka_{loop_};
   io::MbedCrypto crypto_;
   std::unique_ptr<port::ClusterHost> cluster_host_ = io::make_cluster_host(loop_);
   std::unique_ptr<io::LevelStore> store_;
-  std::map<std::string, std::unique_ptr<io::DirectoryLock>> locks_;  // by directory
-  std::optional<node::Ports> ports_;                                 // from open() on
+  std::map<std::string, std::shared_ptr<void>> locks_;  // by directory
+  std::optional<node::Ports> ports_;                    // from open() on
   std::optional<Error> failed_;
   bool stopping_ = false;
   std::shared_ptr<io::FleetTrust> fleet_trust_ =

@@ -125,7 +125,7 @@ void Dashboard::add_routes(http::Router& router) {
   dashboard::add_log_route(router);
   dashboard::add_queue_routes(router, [this] { return inspector(); });
   dashboard::add_machine_route(router, [this] { return machine(); });
-  dashboard::add_category_routes(router, ports.loop, scans_, ports.files,
+  dashboard::add_category_routes(router, ports.loop, scans_, ports.any_files(),
                                  [this] { return in_use().receiver ? in_use().receiver->dir : ""; });
 }
 
@@ -204,7 +204,7 @@ dashboard::MachineView Dashboard::machine() const {
                              .version = status.process.version,
                              .certificates = status.process.certificates_expire};
   for (const auto& [directory, disk] : status.disks)
-    if (const auto space = parts_.ports.files.space(directory)) out.disks[directory] = *space;
+    if (const auto space = parts_.ports.any_files().space(directory)) out.disks[directory] = *space;
   if (const auto found = update::find_machine()) add_appliance_versions(*found, out);
   return out;
 }

@@ -206,7 +206,8 @@ link::NodeState Monitor::state() const {
     least = std::min(least.value_or(value), value);
   };
   for (const auto& [device, reserve] : parts_.assembly.storage().reserves())
-    if (const auto space = parts_.ports.files.space(reserve->directory())) lower(out.disk_free_bytes, space->available);
+    if (const auto space = parts_.ports.any_files().space(reserve->directory()))
+      lower(out.disk_free_bytes, space->available);
   for (const auto& [use, context] : parts_.tls)
     if (const auto expires = context ? context->expires() : std::nullopt)
       lower(out.certificate_end, std::max<int64_t>(to_unix_ms(*expires) / 1000, 0));

@@ -30,15 +30,28 @@ IoWatcher::IoWatcher(LoopState& loop, int descriptor, port::WatchFn watch)
 IoWatcher::~IoWatcher() = default;
 
 Result<> IoWatcher::add(const std::string& directory) {
-  int watch = ::inotify_add_watch(inotify_->descriptor(), directory.c_str(), kEvents);
+  PH_ASSIGN(const int watch, add_to_kernel(descriptor(), directory));
+  note_added(watch, directory);
+  return {};
+}
+
+int IoWatcher::descriptor() const {
+  return inotify_->descriptor();
+}
+
+Result<int> IoWatcher::add_to_kernel(int descriptor, const std::string& directory) {
+  const int watch = ::inotify_add_watch(descriptor, directory.c_str(), kEvents);
   if (watch < 0 && errno == ENOSPC)
     return fail(port::file_errors::failed, directory + ": no inotify watches left (fs.inotify.max_user_watches)",
                 ENOSPC);
   if (watch < 0) return file_error(directory, errno);
+  return watch;
+}
+
+void IoWatcher::note_added(int watch, const std::string& directory) {
   remove_name(directory, watch);
   auto& names = names_[watch];  // several names when a link leads to a directory that is watched already
   if (std::ranges::find(names, directory) == names.end()) names.push_back(directory);
-  return {};
 }
 
 void IoWatcher::remove_name(const std::string& directory, int except) {

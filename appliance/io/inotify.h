@@ -35,6 +35,11 @@ class IoWatcher final : public port::Watcher {
   Result<> add(const std::string& directory) override;
   void remove(const std::string& directory) override;
 
+  /// The two steps of add(). The first one can wait for a file share, and any thread may take it. It returns the watch.
+  static Result<int> add_to_kernel(int descriptor, const std::string& directory);
+  void note_added(int watch, const std::string& directory);
+  int descriptor() const;
+
  private:
   using Entry = std::pair<int, std::string>;  // a watch, and a name in its directory
   /// How a file has got its present name.

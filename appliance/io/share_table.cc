@@ -31,10 +31,24 @@ std::string without_octal_escapes(std::string_view text) {
   return out;
 }
 
-}  // namespace
-
+/// Returns true if a path is that of the directory, or lies below it.
 bool is_within(std::string_view path, std::string_view directory) {
   return path.starts_with(directory) && (path.size() == directory.size() || path[directory.size()] == '/');
+}
+
+}  // namespace
+
+ShareTable::ShareTable(const std::string& data_directory) {
+  if (const auto share = resolve(data_directory).share) ignored_ = share->mount_point();
+  shares_.reset();
+}
+
+std::vector<std::shared_ptr<ShareCalls>> ShareTable::used() {
+  const std::lock_guard lock(mutex_);
+  std::vector<std::shared_ptr<ShareCalls>> out;
+  for (const auto& weak : used_)
+    if (auto share = weak.lock()) out.push_back(std::move(share));
+  return out;
 }
 
 /// If the root is a share, as in some containers, the node cannot run without it anyway.
@@ -46,9 +60,12 @@ std::shared_ptr<const ShareTable::Shares> ShareTable::shares() {
   std::ifstream mounts("/proc/self/mounts");
   for (std::string source, point, type, rest; mounts >> source >> point >> type && std::getline(mounts, rest);) {
     point = without_octal_escapes(point);
-    if (!is_share_type(type) || point == "/") continue;
-    (*found)[point] = shares_ && shares_->contains(point) ? shares_->at(point) : std::make_shared<ShareCalls>(point);
+    if (!is_share_type(type) || point == "/" || point == ignored_) continue;
+    const bool known = shares_ && shares_->contains(point);
+    (*found)[point] = known ? shares_->at(point) : std::make_shared<ShareCalls>(point, loop_thread_);
+    if (!known) used_.push_back(found->at(point));
   }
+  std::erase_if(used_, [](const auto& share) { return share.expired(); });
   read_at_ = now;
   return shares_ = std::move(found);
 }
@@ -58,7 +75,7 @@ ShareTable::Place ShareTable::find(std::string path) {
   const auto all = shares();
   for (const auto& [point, share] : *all) {  // an inner mount point comes later
     if (is_within(out.path, point)) out.share = share;
-    out.has_share_below |= point != out.path && is_within(point, out.path);
+    if (point != out.path && is_within(point, out.path)) out.below.push_back(point);
   }
   return out;
 }

@@ -16,12 +16,22 @@ namespace {
 constexpr Duration kDryFor = 10s;
 constexpr Duration kStalledAfter = 1min;
 constexpr Duration kPausedAfter = 10s;  // if the cause is known
+constexpr Duration kShareHangsAfter = 5s;
 constexpr Duration kClockPatience = 5min;
 constexpr Duration kCommandDeniedFor = 1h;  // after the last refusal
 
 void add(std::vector<admin::Alarm>& to, std::string_view code, std::string about, std::string text,
          uint64_t count = 1) {
   to.push_back({std::string(code), std::move(about), std::move(text), {}, {}, count});
+}
+
+void add_share_alarms(std::vector<admin::Alarm>& to, port::Shares& shares) {
+  for (const port::SlowShare& share : shares.slow()) {
+    if (share.waiting >= kShareHangsAfter)
+      add(to, "file_share_hangs", share.mount_point, "the file share does not answer; its events wait, others go on");
+    else
+      add(to, "file_share_slow", share.mount_point, "the file share answers slowly; its events are late");
+  }
 }
 
 void add_unreadable(std::vector<admin::Alarm>& to, const spool::SegmentLog& log, const std::string& about) {
@@ -166,6 +176,7 @@ std::vector<admin::Alarm> AlarmRules::conditions(const MachineFacts& facts) {
   std::vector<admin::Alarm> to;
   add_store_alarms(facts, to);
   add_disk_forecasts(to);
+  if (shares_) add_share_alarms(to, *shares_);
   add_spool_alarms(to);
   if (const auto& receiver = assembly_.settings()->receiver; receiver && !receiver->dir.empty()) {
     const chunk::Consumers& consumers = assembly_.storage().consumers();
@@ -173,10 +184,7 @@ std::vector<admin::Alarm> AlarmRules::conditions(const MachineFacts& facts) {
     const chunk::FilesSink* const sink = assembly_.events().files();
     const bool upgraded =
         sink && !level_has(assembly_.storage().data_level(), ReleaseFeature::retention_of_unconfirmed);
-    const auto chunks =
-        consumers.all().empty() && !upgraded ? std::nullopt : files_.stat(receiver->dir).value_or(std::nullopt);
-    for (const auto& [device, reserve] : assembly_.storage().reserves()) {
-      if (!chunks || chunks->device != device) continue;
+    if (const commit::DiskReserve* const reserve = assembly_.events().files_reserve()) {
       name_slowest_consumer(to, reserve->directory(), consumers);
       if (upgraded) name_waiting_deletions(to, reserve->directory(), *sink);
     }
@@ -229,10 +237,8 @@ void AlarmRules::add_store_alarms(const MachineFacts& facts, std::vector<admin::
   const auto add_full = [&](const std::string& error) {
     const settings::Settings& used = *assembly_.settings();
     const bool of_chunks = used.receiver && !used.receiver->dir.empty() && error.contains(used.receiver->dir);
-    const auto place = files_.stat(of_chunks ? used.receiver->dir : used.node.data_dir).value_or(std::nullopt);
-    const auto& reserves = assembly_.storage().reserves();
-    const auto reserve = place ? reserves.find(place->device) : reserves.end();
-    add(to, "disk_full", reserve == reserves.end() ? used.node.data_dir : reserve->second->directory(), error);
+    const commit::DiskReserve* const reserve = of_chunks ? assembly_.events().files_reserve() : nullptr;
+    add(to, "disk_full", reserve ? reserve->directory() : used.node.data_dir, error);
   };
   for (const relay::Condition& f : facts.store_findings) add(to, f.code, f.about, f.text);
   const std::optional<Error>& store = facts.store_trouble;
@@ -276,11 +282,11 @@ void AlarmRules::add_disk_forecasts(std::vector<admin::Alarm>& to) {
   const auto& receiver = assembly_.settings()->receiver;
   const chunk::FilesSink* const sink = assembly_.events().files();
   const bool limited = sink && receiver && receiver->retain_size;
-  const auto chunks = limited ? files_.stat(receiver->dir).value_or(std::nullopt) : std::nullopt;
+  const commit::DiskReserve* const of_chunks = limited ? assembly_.events().files_reserve() : nullptr;
   for (const auto& [device, reserve] : assembly_.storage().reserves()) {
     std::optional<port::DiskSpace> space = reserve->usable();
     if (!space) continue;
-    if (chunks && chunks->device == device) {  // growth that retention will end is no reason for an alarm
+    if (reserve.get() == of_chunks) {  // growth that retention will end is no reason for an alarm
       const chunk::Usage removable = sink->removable();
       const uint64_t to_come = receiver->retain_size->value - std::min(receiver->retain_size->value, removable.bytes);
       if (to_come < space->available) space->available -= to_come;

@@ -49,7 +49,12 @@ class AlarmRules {
  public:
   /// `started`: when the process began to open the node.
   AlarmRules(const Assembly& assembly, const Ports& ports, const RouteWatch& routes, Instant started)
-      : assembly_(assembly), loop_(ports.loop), files_(ports.files), routes_(routes), started_(started) {}
+      : assembly_(assembly),
+        loop_(ports.loop),
+        files_(ports.any_files()),
+        shares_(ports.shares),
+        routes_(routes),
+        started_(started) {}
 
   /// Returns all present conditions, for admin::Alarms::update(). Returns nullopt while a reload replaces the paths of
   /// events, which is no reason to raise or end an alarm.
@@ -71,6 +76,7 @@ class AlarmRules {
   const Assembly& assembly_;
   port::Loop& loop_;
   port::Files& files_;
+  port::Shares* const shares_;
   const RouteWatch& routes_;
   const Instant started_;
   admin::ClusterAlarms cluster_alarms_;

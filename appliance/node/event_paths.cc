@@ -10,6 +10,8 @@
 #include "node/queue_decisions.h"
 #include "node/spare_handover.h"
 #include "node/spare_limits.h"
+#include "service/agent/directory_groups.h"
+#include "service/agent/split_agent.h"
 
 namespace ph::node {
 namespace {
@@ -37,7 +39,7 @@ EventPaths::~EventPaths() {
 
 std::vector<commit::Participant*> EventPaths::participants() const {
   std::vector<commit::Participant*> out{books_.get()};
-  if (files_) out.push_back(files_.get());
+  if (files_) out.push_back(&files_->sink());
   for (spool::SegmentLog* log : queues_->logs()) out.push_back(log);
   if (receiver_)
     for (commit::Participant* p : receiver_->participants()) out.push_back(p);
@@ -55,29 +57,31 @@ Result<> EventPaths::open(const std::string& queue_decisions) {
     const ByteView origin = of.origin.empty() ? books_->self() : ByteView(of.origin);
     count_filtered(*books_, settings_.routes[of.route].name, origin, of.category, events);
   });
-  PH_TRY(open_files());
+  on_shares_ = directories_on_shares();
+  PH_ASSIGN(files_, ReceivedFiles::open(settings_, ports_, storage_));
   PH_TRY(carry_out_queue_decisions(queue_decisions, settings_, routes_, ports_.files, ports_.store, *books_));
   PH_TRY(hand_over_spare_copies(settings_, ports_.files, ports_.store));
   PH_TRY(hand_over_letter_copies(settings_, ports_.store));
-  PH_ASSIGN(queues_, RouteQueues::open(settings_, ports_, storage_, *books_));
+  PH_ASSIGN(queues_, RouteQueues::open(settings_, ports_, storage_, *books_, files_ && files_->on_share()));
   PH_TRY(open_agent());
   PH_ASSIGN(interest_, Interest::open(settings_, routes_, ports_, storage_.committer()));
   open_tap();
   return {};
 }
 
-Result<> EventPaths::open_files() {
-  if (!settings_.receiver || settings_.receiver->dir.empty()) return {};
-  // The directory is made now, so that a failure is reported at the start and not with the first event.
-  PH_TRY(ports_.files.make_directories(settings_.receiver->dir));
-  chunk::FilesSinkOptions options = files_sink_options(settings_, ports_.machine);
-  options.here = {storage_.id(), settings_.node.name, settings_.node.site, &storage_.data_level()};
-  options.consumers = &storage_.consumers();
-  options.data_level = [this] { return storage_.data_level(); };
-  PH_ASSIGN(options.reserve, storage_.reserve_of(options.dir));
-  PH_ASSIGN(files_,
-            chunk::FilesSink::open(std::move(options), ports_.loop, ports_.files, ports_.store, storage_.committer()));
-  return {};
+std::set<std::string> EventPaths::directories_on_shares() const {
+  std::set<std::string> out;
+  if (!ports_.shares) return out;
+  if (settings_.receiver && ports_.on_share(settings_.receiver->dir)) out.insert(settings_.receiver->dir);
+  if (!settings_.agent) return out;
+  for (const std::string& directory : agent::source_directories(*settings_.agent))
+    if (const auto place = ports_.shares->locate(directory); !place.share.empty() || !place.below.empty())
+      out.insert(directory);
+  return out;
+}
+
+bool EventPaths::has_new_share() const {
+  return !std::ranges::includes(on_shares_, directories_on_shares());
 }
 
 Result<> EventPaths::open_agent() {
@@ -95,15 +99,15 @@ Result<> EventPaths::open_agent() {
     };
   options.run.epoch = incarnation_;
   options.tail.held = &storage_.held_files();
-  for (agent::RouteOptions& route : options.routes)
-    for (agent::TargetOptions& target : route.targets)
-      target.book = &books_->book(tally::Book::Kind::files, route.name, target.name);
+  const auto book_of = [this](const std::string& queue, const std::string& target) {
+    return &books_->book(tally::Book::Kind::files, queue, target);
+  };
   // Further files wait on disk. A node that ran out of memory would do so again after each start.
   const uint64_t memory = ports_.machine.memory_bytes;
   if (memory > 0) options.files_max = std::min<uint64_t>(options.files_max, memory / 5 * 4 / kTrackedFileBytes);
-  PH_ASSIGN(agent_, agent::Agent::open(std::move(options), ports_.loop, ports_.disk,
-                                       ports_.source_files ? *ports_.source_files : ports_.files, ports_.make_watcher,
-                                       ports_.store, storage_.dead_letters(), storage_.id()));
+  PH_ASSIGN(agent_, agent::open_split_agent(options, {ports_.loop, ports_.disk, ports_.files, ports_.make_watcher,
+                                                      ports_.store, storage_.dead_letters(), storage_.id(),
+                                                      ports_.shares, ports_.lock_on_share, book_of}));
   if (ports_.broker.memory_bytes == 0) return {};
   agent_timer_ = ports_.loop.make_timer();
   measure_agent();
@@ -234,7 +238,7 @@ Result<> EventPaths::connect(const BrokerSide& broker, EventTls tls, LineInputs&
                                          .seen = *seen_,
                                          .filters = *filters_,
                                          .line_inputs = line_inputs,
-                                         .files = files_.get(),
+                                         .files = files(),
                                          .interest = interest_->local(),
                                          .tls = std::move(tls),
                                          .incarnation = incarnation_,
@@ -265,6 +269,7 @@ void EventPaths::disconnect() {
 Result<> EventPaths::start() {
   // First, because it can fail. Connections are accepted in a later iteration of the loop.
   if (receiver_) PH_TRY(receiver_->start());
+  if (agent_) agent_->examine_shares();
   targets_->start();
   if (agent_) agent_->start();
   const auto may_free = [this](const std::string& target) {
@@ -288,10 +293,11 @@ void EventPaths::finish() {
 }
 
 void EventPaths::stop(port::Task done) {
+  if (ports_.shares) ports_.shares->end_patience();
   targets_->stop();
   if (copies_) copies_->stop();
   const auto sources = queues_->used_sources();
-  const auto left = std::make_shared<size_t>(3 + sources.size());
+  const auto left = std::make_shared<size_t>(4 + sources.size());
   const auto ended = [left, done = std::make_shared<port::Task>(std::move(done))] {
     if (--*left == 0) (*done)();
   };
@@ -300,14 +306,15 @@ void EventPaths::stop(port::Task done) {
   for (spool::SegmentLog* log : queues_->logs()) log->release_sequences(released);
   // Commits end in order, so the last lines of the inputs are then durable.
   storage_.committer().request({}, std::move(released), [ended](const Result<>&) { ended(); });
+  files_ ? files_->after_share_commits(ended) : ended();
   audit_ ? audit_->stop(ended) : ended();
   agent_ ? agent_->stop(ended) : ended();
 }
 
 bool EventPaths::ended() const {
   const auto committing = [](const commit::Participant* p) { return p->committing(); };
-  return !targets_->settling() && !(tap_ && tap_->writing()) && !(copies_ && copies_->writing()) &&
-         std::ranges::none_of(participants(), committing) &&
+  return !(ports_.shares && ports_.shares->busy()) && !targets_->settling() && !(tap_ && tap_->writing()) &&
+         !(copies_ && copies_->writing()) && std::ranges::none_of(participants(), committing) &&
          std::ranges::none_of(queues_->sources(), [](const auto* s) { return s->queues().writing(); });
 }
 

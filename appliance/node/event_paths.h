@@ -7,6 +7,7 @@
 
 #include <functional>
 #include <memory>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -14,6 +15,7 @@
 #include "node/commit.h"
 #include "node/interest.h"
 #include "node/ports.h"
+#include "node/received_files.h"
 #include "node/receiver.h"
 #include "node/route_queues.h"
 #include "node/storage.h"
@@ -67,6 +69,8 @@ class EventPaths {
   void stop(port::Task done);
   /// Returns true when no commit refers to a part of this object any more.
   bool ended() const;
+  /// Returns true if a file share was mounted at a directory that is used as a local one. It needs new paths.
+  bool has_new_share() const;
 
   const settings::Settings& settings() const { return settings_; }
   /// Every source of events, by the order of the settings.
@@ -76,7 +80,8 @@ class EventPaths {
   /// Returns the function that finds the routes of an MQTT message, for any thread; null: no route has topics.
   std::shared_ptr<const relay::Tap::Match> match_topics() const;
   const relay::SeenEvents& seen() const { return *seen_; }
-  chunk::FilesSink* files() const { return files_.get(); }               // null: no directory for received files
+  const ReceivedFiles* received_files() const { return files_.get(); }  // null: there is no directory for them
+  chunk::FilesSink* files() const { return files_ ? &files_->sink() : nullptr; }
   const relay::EntryFilters* filters() const { return filters_.get(); }  // null before open()
   const RouteQueues& queues() const { return *queues_; }
   agent::Agent* agent() const { return agent_.get(); }  // null: no source directory
@@ -88,7 +93,7 @@ class EventPaths {
   relay::SelfTestSource* self_test(const std::string& route, const std::string& target) const;
 
  private:
-  Result<> open_files();
+  std::set<std::string> directories_on_shares() const;
   Result<> open_agent();
   void measure_agent();
   void open_tap();
@@ -106,7 +111,8 @@ class EventPaths {
   std::unique_ptr<tally::Books> books_;
   std::unique_ptr<relay::SeenEvents> seen_;
   std::unique_ptr<relay::EntryFilters> filters_;
-  std::unique_ptr<chunk::FilesSink> files_;
+  std::set<std::string> on_shares_;  // the directories that had a share at open()
+  std::unique_ptr<ReceivedFiles> files_;
   std::unique_ptr<RouteQueues> queues_;
   std::unique_ptr<agent::Agent> agent_;
   std::unique_ptr<port::Timer> agent_timer_;

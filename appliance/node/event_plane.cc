@@ -14,6 +14,7 @@ constexpr Duration kDrainMax = 1s;      // of other nodes
 constexpr Duration kDrainMaxHere = 5s;  // of subscribers of this node, which would get messages twice
 constexpr Duration kStepEvery = 2ms;
 constexpr Duration kOpenAgain = 1s;
+constexpr Duration kMountsCheck = 1s;
 constexpr ErrorCode kDiskHangs{"node.disk_hangs"};
 
 /// Returns whether the event plane needs other paths for `b`. Rights of peers are changed without.
@@ -27,6 +28,13 @@ bool same_paths(const settings::Settings& a, const settings::Settings& b) {
   return a.agent == b.agent && a.inputs == b.inputs && a.upstreams == b.upstreams && a.routes == b.routes;
 }
 
+/// Fails if the present paths could not end, so that all routes would wait with them.
+Result<> check_shares(port::Shares* shares) {
+  for (const port::SlowShare& share : shares ? shares->slow() : std::vector<port::SlowShare>())
+    if (share.in_change) return fail(kDiskHangs, share.mount_point + ": the file share does not answer");
+  return {};
+}
+
 }  // namespace
 
 EventPlane::EventPlane(SettingsPtr settings, const Ports& ports, Storage& storage)
@@ -35,7 +43,8 @@ EventPlane::EventPlane(SettingsPtr settings, const Ports& ports, Storage& storag
       tap_(ports.loop),
       plan_{settings, {}, {}, {}},
       paths_(std::make_unique<EventPaths>(std::move(settings), ports, storage)),
-      timer_(ports.loop.make_timer()) {
+      timer_(ports.loop.make_timer()),
+      mounts_timer_(ports.loop.make_timer()) {
   dead_letters_ = std::make_unique<admin::DeadLetterService>(admin::DeadLetterService::Parts{
       ports.loop, ports.disk, ports.files, ports.store, storage.committer(), storage.dead_letters(),
       plan_.settings->node.data_dir + "/dead-letters",
@@ -68,11 +77,23 @@ Result<> EventPlane::connect(const BrokerSide& broker, EventTls tls) {
 
 void EventPlane::disconnect() {
   timer_->cancel();
+  mounts_timer_->cancel();
   paths_->disconnect();
 }
 
 Result<> EventPlane::start() {
+  if (ports_.shares) watch_mounts();
   return paths_->start();
+}
+
+void EventPlane::watch_mounts() {
+  mounts_timer_->start(kMountsCheck, [this] {
+    if (step_ == Step::none && !stopping_ && paths_->has_new_share() && check_shares(ports_.shares)) {
+      log_info("file_share_mounted", {});
+      begin(plan_);
+    }
+    watch_mounts();
+  });
 }
 
 // --- the end of the node
@@ -92,11 +113,15 @@ void EventPlane::stop(port::Task done) {
 
 Result<> EventPlane::check(const settings::Settings& fresh) const {
   PH_TRY(line_inputs_.check(fresh));
+  PH_TRY(check_shares(ports_.shares));
+  const auto is_local = [this](const std::string& directory) {
+    return !directory.empty() && !ports_.on_share(directory);
+  };
   if (fresh.agent) {
     PH_TRY(agent_options(fresh, ports_.machine));
-    if (!fresh.agent->dir.empty()) PH_TRY(ports_.files.list(fresh.agent->dir));
+    if (is_local(fresh.agent->dir)) PH_TRY(ports_.files.list(fresh.agent->dir));
   }
-  if (fresh.receiver && !fresh.receiver->dir.empty()) PH_TRY(ports_.files.make_directories(fresh.receiver->dir));
+  if (fresh.receiver && is_local(fresh.receiver->dir)) PH_TRY(ports_.files.make_directories(fresh.receiver->dir));
   const std::vector<settings::InputAddress> now = settings::input_addresses(*plan_.settings);
   for (const settings::InputAddress& input : settings::input_addresses(fresh)) {
     PH_ASSIGN(const port::Endpoint at, port::parse_endpoint(input.address));

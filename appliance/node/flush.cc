@@ -94,8 +94,12 @@ bool Flush::step() {
 }
 
 bool Flush::scan() {
-  if (agent::Agent* const agent = events_.agent(); agent && !upkeep_only_ && !agent->scan()) return false;
+  if (agent::Agent* const agent = upkeep_only_ ? nullptr : events_.agent()) {
+    if (!agent->running()) return false;
+    agent->scan(awaited_write());
+  }
   if (upkeep_only_ && events_.files()) events_.files()->hurry_retention();
+  if (upkeep_only_) events_.after_share_commits(awaited_write());
   first_rows_.merge(present_rows());
   // If this commit fails, its events are not acknowledged and not stored, so there is nothing to wait for.
   committer_.request({}, {}, [written = awaited_write()](const Result<>&) mutable { written(); });
@@ -149,6 +153,14 @@ bool Flush::waits(const Marked& marked) const {
 
 void Flush::store() {
   step_ = Step::store;
+  events_.after_share_commits([this, written = awaited_write(), run = std::weak_ptr(writes_)]() mutable {
+    if (run.expired()) return;
+    store_cursors();
+    written();
+  });
+}
+
+void Flush::store_cursors() {
   // Commits end in order, so the files then have their events. They commit their cursors themselves, and the agent
   // deletes a tail copy only behind stored cursors.
   committer_.request({}, {}, [this, written = awaited_write(), run = std::weak_ptr(writes_)](const Result<>&) mutable {

@@ -61,6 +61,7 @@ class Flush {
   bool delivered();
   bool waits(const Marked& marked) const;
   void store();
+  void store_cursors();
   port::Task awaited_write();
   Rows present_rows() const;
   std::string cause_of_rest();

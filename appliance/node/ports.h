@@ -18,6 +18,7 @@
 #include "port/keyed_store.h"
 #include "port/loop.h"
 #include "port/network.h"
+#include "port/shares.h"
 #include "port/signatures.h"
 #include "service/agent/agent.h"
 #include "service/broker/broker.h"
@@ -89,11 +90,17 @@ struct Ports {
   };
   port::ClusterHost* cluster_host = nullptr;  // null: the node has no membership, and its owner attaches the tables
   port::Kafka* kafka = nullptr;               // null: upstreams with this protocol cannot be opened
-  port::Files* source_files = nullptr;        // for the agent, whose directories may hang; null: `files`
+  port::Shares* shares = nullptr;             // null: all directories are local
   DataLevel data_level = kCurrentLevel;       // at the start; Storage has the present one
   /// Null: the node neither signs nor checks the statements of origins.
   std::function<std::unique_ptr<port::Signatures>(std::shared_ptr<port::TlsContext>)> make_signatures{};
   relay::LaneThreads input_lanes{};  // they end before the loop
+  /// With `shares`, in a task of the strand: keeps other nodes out of a directory on a share. `use` is its setting.
+  std::function<Result<>(port::Strand&, const std::string& directory, const std::string& use)> lock_on_share{};
+
+  /// Returns the files for a directory of the settings that may be on a share: see port::Shares::files().
+  port::Files& any_files() const { return shares ? shares->files() : files; }
+  bool on_share(const std::string& path) const { return shares && !shares->locate(path).share.empty(); }
 };
 
 }  // namespace ph::node

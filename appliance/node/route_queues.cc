@@ -149,9 +149,10 @@ RouteQueues::RouteQueues(const settings::Settings& settings, const Ports& ports,
       has_link_(settings.receiver && !settings.receiver->link.empty()) {}
 
 Result<std::unique_ptr<RouteQueues>> RouteQueues::open(const settings::Settings& settings, const Ports& ports,
-                                                       Storage& storage, tally::Books& books) {
+                                                       Storage& storage, tally::Books& books, bool files_on_share) {
   std::unique_ptr<RouteQueues> out(new RouteQueues(settings, ports, storage));
   out->books_ = &books;
+  out->files_on_share_ = files_on_share;
   for (const settings::Route& r : settings.routes) PH_TRY(out->open_route(r));
   for (const settings::Upstream& u : settings.upstreams)
     if (u.protocol == settings::Protocol::mqtt) PH_TRY(out->open_received(u));
@@ -165,9 +166,10 @@ Result<std::unique_ptr<RouteQueues>> RouteQueues::open(const settings::Settings&
 
 /// Returns whether the route needs a log. Events that go from a peer straight into files need none, and the files of an
 /// agent are their own queue. A route that has lost its last input keeps its log until the events in it are delivered.
+/// Files on a share have a commit of their own, so an input cannot write to them in the commit of its other events.
 Result<bool> RouteQueues::needs_log(const settings::Route& route) const {
   if (!route.topics.empty()) return true;
-  if (route.to.size() == 1 && route.to[0].kind == settings::Target::Kind::files) {
+  if (route.to.size() == 1 && route.to[0].kind == settings::Target::Kind::files && !files_on_share_) {
     // Files need no queue, but events of an earlier configuration may still wait for them in the log.
     PH_ASSIGN(const auto readers, spool::readers_of(ports_.store, route.name));
     if (std::ranges::count(readers, route.to[0].name(), &spool::LogReader::target) == 0) return false;

@@ -54,7 +54,7 @@ class RouteQueues {
  public:
   /// Errors: of the store, file.*, spool.newer_version.
   static Result<std::unique_ptr<RouteQueues>> open(const settings::Settings& settings, const Ports& ports,
-                                                   Storage& storage, tally::Books& books);
+                                                   Storage& storage, tally::Books& books, bool files_on_share);
   /// Makes an object without queues, which uses no disk.
   RouteQueues(const settings::Settings& settings, const Ports& ports, Storage& storage);
 
@@ -110,6 +110,7 @@ class RouteQueues {
   const settings::Settings& settings_;
   const Ports& ports_;
   Storage& storage_;
+  bool files_on_share_ = false;
   tally::Books* books_ = nullptr;  // null: there are no queues
   const std::string directory_;
   const bool has_link_;                                    // peers may ask when their events reached the end

@@ -68,8 +68,12 @@ struct Heir {
 };
 
 bool had_source_files(port::KeyedStore& store, const std::string& route, const std::string& target) {
-  const auto counters = store.get(agent::counter_key(route, target));
-  return !counters || counters->has_value();
+  bool found = false;  // the agent of a file share has a suffix behind the route
+  const auto scanned = store.scan(agent::counter_key(route, ""), [&](ByteView key, ByteView) {
+    found = key.ends_with("/" + target);
+    return !found;
+  });
+  return !scanned || found;
 }
 
 /// Returns the reader for the copies of a route that is gone. An upstream that was in use beside theirs never gets

@@ -54,9 +54,10 @@ SpareLimits::SpareLimits(Parts parts) : parts_(std::move(parts)), timer_(parts_.
   if (parts_.agent && !parts_.settings.agent->dir.empty()) {
     for (const port::EventSource* source : parts_.agent->sources()) agent_targets_.push_back(source->target());
     const std::string& directory = parts_.settings.agent->dir;
-    port::Files& files = parts_.ports.source_files ? *parts_.ports.source_files : parts_.ports.files;
-    const auto sources = files.stat(directory), data = parts_.ports.files.stat(parts_.reserve.directory());
-    if (!sources || !*sources || !data || !*data || (*sources)->device != (*data)->device)
+    port::Files& files = parts_.ports.any_files();
+    const auto sources = parts_.ports.on_share(directory) ? std::nullopt : files.stat(directory).value_or(std::nullopt);
+    const auto data = parts_.ports.files.stat(parts_.reserve.directory()).value_or(std::nullopt);
+    if (!sources || !data || sources->device != data->device)
       source_disk_ = std::make_unique<commit::DiskReserve>(parts_.ports.loop, files, directory,
                                                            parts_.settings.node.disk_reserve.value);
   }

@@ -147,7 +147,7 @@ void fill_disks(const Assembly& assembly, const Ports& ports, admin::Status& s) 
   static constexpr MetricFamily kCommits{"commit_duration_seconds", "Time until a group of events was on disk."};
   s.histograms.push_back({kCommits, {{"store", "events"}}, assembly.storage().committer().durations()});
   for (const auto& [device, reserve] : assembly.storage().reserves())
-    if (const auto space = ports.files.space(reserve->directory()))
+    if (const auto space = ports.any_files().space(reserve->directory()))
       s.disks[reserve->directory()] = {space->total, space->available, space->inodes, space->inodes_available};
 }
 

@@ -20,7 +20,7 @@ Storage::Storage(const settings::Node& settings, const Ports& ports)
 Result<std::unique_ptr<Storage>> Storage::open(const settings::Node& settings, const Ports& ports) {
   std::unique_ptr<Storage> out(new Storage(settings, ports));
   const std::string& dir = settings.data_dir;
-  PH_ASSIGN(commit::DiskReserve * reserve, out->reserve_of(dir));
+  PH_ASSIGN(commit::DiskReserve * reserve, out->reserve_of(dir, ports.files));
   out->data_reserve_ = reserve;
   out->deferred_ = std::make_unique<commit::DeferredSyncs>(ports.loop, ports.disk, ports.files, ports.store, dir,
                                                            ports.machine.descriptor_share);
@@ -71,13 +71,22 @@ void Storage::set_disk_reserve(Bytes reserve) {
   for (auto& [device, of_disk] : reserves_) of_disk->set_reserve(reserve_bytes_);
 }
 
-Result<commit::DiskReserve*> Storage::reserve_of(const std::string& directory) {
-  PH_ASSIGN(auto there, files_.stat(directory));
+Result<commit::DiskReserve*> Storage::reserve_of(const std::string& directory, port::Files& files) {
+  PH_ASSIGN(auto there, files.stat(directory));
   if (!there) return fail(port::file_errors::not_found, directory);
-  auto& reserve = reserves_[there->device];
-  if (!reserve) reserve = std::make_unique<commit::DiskReserve>(loop_, files_, directory, reserve_bytes_);
+  return &reserve_at(there->device, directory, files);
+}
+
+commit::DiskReserve& Storage::reserve_on_share(const std::string& directory, port::Files& files) {
+  constexpr uint64_t kNoDevice = uint64_t{1} << 63;
+  return reserve_at(kNoDevice | std::hash<std::string>()(directory), directory, files);
+}
+
+commit::DiskReserve& Storage::reserve_at(uint64_t device, const std::string& directory, port::Files& files) {
+  auto& reserve = reserves_[device];
+  if (!reserve) reserve = std::make_unique<commit::DiskReserve>(loop_, files, directory, reserve_bytes_);
   reserve->set_full_inode_reserve(level_has(data_level_, ReleaseFeature::inode_reserve));
-  return reserve.get();
+  return *reserve;
 }
 
 }  // namespace ph::node

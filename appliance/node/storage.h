@@ -48,7 +48,9 @@ class Storage {
   /// Returns the reserve of the file system with the data directory.
   commit::DiskReserve& data_reserve() const { return *data_reserve_; }
   /// Returns the reserve of the file system with `directory`. Directories of one file system share it.
-  Result<commit::DiskReserve*> reserve_of(const std::string& directory);
+  Result<commit::DiskReserve*> reserve_of(const std::string& directory, port::Files& files);
+  /// The same for a directory on a file share, which is not asked for its device.
+  commit::DiskReserve& reserve_on_share(const std::string& directory, port::Files& files);
   const Reserves& reserves() const { return reserves_; }
   /// Changes the size of all reserves.
   void set_disk_reserve(Bytes reserve);
@@ -67,6 +69,7 @@ class Storage {
 
  private:
   Storage(const settings::Node& settings, const Ports& ports);
+  commit::DiskReserve& reserve_at(uint64_t device, const std::string& directory, port::Files& files);
   Result<> load_id(const std::string& directory);
 
   port::Loop& loop_;

@@ -129,8 +129,8 @@ Result<std::unique_ptr<Targets>> Targets::open(const TargetsContext& context) {
   out->connections_watch_ = out->commands_->watch([retained](const std::string&) { retained->connected(); });
   if (context.files)
     for (port::EventSource* s : sources_of("files", context))
-      out->outputs_.push_back(
-          std::make_unique<relay::FilesTarget>(*s, *context.files, context.storage.committer(), context.ports.loop));
+      out->outputs_.push_back(std::make_unique<relay::FilesTarget>(*s, context.files->sink(),
+                                                                   context.files->committer(), context.files->loop()));
   if (context.broker) PH_TRY(out->open_mqtt(context));
   out->renewed_ids_ =
       std::make_unique<relay::RenewedIds>(context.storage.id(), context.ports.loop, context.ports.store);

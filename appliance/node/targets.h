@@ -10,6 +10,7 @@
 #include "core/settings/settings.h"
 #include "node/interest.h"
 #include "node/ports.h"
+#include "node/received_files.h"
 #include "node/route_queues.h"
 #include "node/storage.h"
 #include "port/event_source.h"
@@ -31,7 +32,7 @@ struct TargetsContext {
   Interest& interest;
   const RouteQueues& queues;
   std::vector<port::EventSource*> sources;
-  chunk::FilesSink* files = nullptr;
+  const ReceivedFiles* files = nullptr;
   port::MessageSink* broker = nullptr;
   relay::Tap* tap = nullptr;
   EventTls tls;

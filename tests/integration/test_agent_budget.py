@@ -164,53 +164,13 @@ def test_only_the_logs_of_a_hanging_share_wait(site, tmp_path, place):
         site.start()
         site.check_arrived()
         server.send_signal(signal.SIGSTOP)
-        wait_until(lambda: "does not answer" in alarms(site.node).get("file_unreadable", ""), 30, site.node.log)
+        wait_until(lambda: "does not answer" in alarms(site.node).get("file_share_hangs", ""), 30, site.node.log)
         site.write(100)
         assert sorted(wait_lines(site.far, "app", len(site.lines))) == site.lines
         site.write(100, served / "remote.log")
         server.send_signal(signal.SIGCONT)
         site.check_arrived()
         wait_until(lambda: not alarms(site.node), 30, lambda: alarms(site.node))
-    finally:
-        server.kill()
-        server.wait()
-        subprocess.run(["umount", "-l", share], check=False)
-
-
-def test_only_the_events_for_a_hanging_receiver_dir_wait(net, tmp_path):
-    served, share = tmp_path / "served", tmp_path / "share"
-    served.mkdir()
-    share.mkdir()
-    server = subprocess.Popen(["bindfs", "-f", served, share])
-    try:
-        wait_until(share.is_mount)
-        far = net.receiver("far")
-        dc = net.node("dc", receiver={"dir": share / "events"}, upstreams={"far": [far.link]},
-                      routes=[{"name": "on", "categories": ["passing"], "to": ["far"]}, {"name": "rest", "to": ["files"]}])
-        edge = net.edge("edge", [dc])
-        net.start()
-        lines = [f"line {n}" for n in range(300)]
-
-        def write(category, part):
-            append(edge.source_dir / category / "1.log", text_of(lines[100 * part:100 * part + 100]))
-
-        def stored():
-            return [line.decode() for line in readers.lines(served / "events", "stored")]
-        write("stored", 0)
-        wait_until(lambda: edge.total("delivered") == 100)
-        # The link is renamed after the acknowledgement. A share that stops during that call stalls the node (guarantees.md).
-        wait_until((share / "events/stored/stored_current").is_symlink)
-        server.send_signal(signal.SIGSTOP)
-        write("stored", 1)
-        wait_until(lambda: "does not answer" in alarms(dc).get("files_not_written", ""), 30, dc.log)
-        for part in range(3):
-            write("passing", part)
-            assert wait_lines(far, "passing", 100 * part + 100) == lines[:100 * part + 100]
-        write("stored", 2)
-        server.send_signal(signal.SIGCONT)
-        wait_until(lambda: edge.total("delivered") == 600 and not alarms(dc), 60, dc.log)
-        assert stored() == lines
-        dc.stop()
     finally:
         server.kill()
         server.wait()

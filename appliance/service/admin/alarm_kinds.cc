@@ -203,6 +203,12 @@ constexpr AlarmKind kAlarmKinds[] = {
      "Events were last seen at a node that is no longer on their path, or at this one before it lost its disk.",
      "Start a relay until its queues are empty. For a receiver, look for the events at its targets. Then run "
      "`posthouse alarms resolve events_unconfirmed`."},
+    {"file_share_hangs", Severity::critical,
+     "A file share with source files or receiver.dir has not answered for 5 seconds. Its events wait.",
+     "Check the file server and the network to it. The node continues by itself when the share answers."},
+    {"file_share_slow", Severity::warning,
+     "A file share with source files or receiver.dir answers slowly. Its events are late.",
+     "Check the load of the file server and the network to it."},
     {"file_unreadable", Severity::error, "The agent cannot read a source file or directory. Its events wait.",
      "Make it readable for the user of the node, or check the disk. On an appliance, `posthouse log show --kernel` has "
      "the errors of the disk."},

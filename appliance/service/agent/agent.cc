@@ -24,7 +24,17 @@
 namespace ph::agent {
 namespace {
 
+constexpr Duration kExamineAgain = std::chrono::seconds(1);
 constexpr Duration kUnfinishedAfter = std::chrono::seconds(10);  // without a write; then the status lists the file
+
+/// What an agent with a share needs until it has examined its files.
+struct Unexamined {
+  std::vector<GenerationRecord> records;
+  std::unique_ptr<port::Timer> retry;
+  std::optional<Error> error;
+  bool claimed = false;  // the source directory
+  bool started = false;
+};
 
 class AgentImpl : public Agent {
  public:
@@ -65,11 +75,13 @@ class AgentImpl : public Agent {
 
   Result<> load();
   std::vector<port::EventSource*> sources() override;
+  void examine_shares() override;
   void start() override;
   void stop(port::Task done) override;
-  bool scan() override {
+  bool running() const override { return parts_.running; }
+  void scan(port::Task done) override {
     if (parts_.running) scanner_.rescan(true);
-    return parts_.running;
+    done();
   }
   void store_cursors(port::Task done) override;
   UnfinishedLines mark_last_lines() const override { return MarkedLastLines(parts_); }
@@ -96,8 +108,12 @@ class AgentImpl : public Agent {
   Result<> load_sources();
   Result<> load_generations();
   void follow_device(GenerationRecord& record) const;
+  std::vector<StreamId> follow_files(std::vector<GenerationRecord>& records);
+  Result<> examine();
+  Result<> examine_late();
   Result<> check_marker();
   void finish(port::Task done);
+  void mark_clean_stop(port::Task done);
   Result<> damaged(const Error& error, ByteView key);
 
   Parts parts_;
@@ -114,12 +130,14 @@ class AgentImpl : public Agent {
   LostFiles lost_files_;
   Scanner scanner_;
   std::vector<std::unique_ptr<AgentSource>> sources_;
+  Unexamined unexamined_;
   bool stopped_ = false;
 };
 
 /// Skips a damaged record, which is logged and counted. A record of a newer version stops the start.
 Result<> AgentImpl::damaged(const Error& error, ByteView key) {
   if (error.code == errors::newer_version) return std::unexpected(error);
+  if (!parts_.options.part.suffix.empty()) return {};  // the first agent reads the same records
   ++parts_.stats.records_damaged;
   log_error("agent_record_damaged", {{"key", to_hex(key)}, {"error", error.to_string()}});
   return {};
@@ -138,8 +156,8 @@ Result<> AgentImpl::load_sources() {
   for (const RouteOptions& route : parts_.options.routes) {
     auto& of_route = parts_.sources_of_route.emplace_back();
     for (const TargetOptions& target : route.targets) {
-      PH_ASSIGN(const auto stored, load_counters(counter_key(route.name, target.name)));
-      PH_ASSIGN(const auto loss, load_counters(loss_key(route.name, target.name)));
+      PH_ASSIGN(const auto stored, load_counters(counter_key(parts_.counted_route(route.name), target.name)));
+      PH_ASSIGN(const auto loss, load_counters(loss_key(parts_.counted_route(route.name), target.name)));
       CounterRecord counters = stored.value_or(CounterRecord{});
       if (loss) counters.dropped_bytes = loss->dropped_bytes;
       sources_.push_back(std::make_unique<AgentSource>(parts_, route.name, target, counters));
@@ -168,7 +186,9 @@ Result<> AgentImpl::load_generations() {
   std::vector<GenerationRecord> records;
   PH_TRY(parts_.store.scan(kGenerationPrefix, [&](ByteView key, ByteView value) {
     auto record = decode_generation(key, value);
-    if (record)
+    if (record && parts_.options.part.owns && !parts_.options.part.owns(record->directory))
+      parts_.of_other_parts.insert(record->id);
+    else if (record)
       records.push_back(std::move(*record));
     else if (auto d = damaged(record.error(), key); !d)
       outcome = std::unexpected(d.error());
@@ -176,8 +196,11 @@ Result<> AgentImpl::load_generations() {
   }));
   PH_TRY(outcome);
   PH_ASSIGN(auto copies, copy_files_.load());
-  for (GenerationRecord& record : records) follow_device(record);
-  const std::vector<StreamId> copied = follow_copied_files(parts_, files_, records);
+  std::vector<StreamId> copied;
+  if (parts_.options.part.has_share)
+    unexamined_.records = records;
+  else
+    copied = follow_files(records);
   for (GenerationRecord& record : records) {
     auto of_record = std::move(cursors[record.id]);
     auto copy = copies.extract(record.id);
@@ -194,7 +217,8 @@ Result<> AgentImpl::load_generations() {
   }
   // A sink's commit may have been under way when its generation was forgotten.
   for (const auto& [generation, target] : cursor_names)
-    if (!table_.find(generation)) ledger_.remove(cursor_key(generation, target));
+    if (!table_.find(generation) && !parts_.of_other_parts.contains(generation))
+      ledger_.remove(cursor_key(generation, target));
   return {};
 }
 
@@ -206,6 +230,12 @@ void AgentImpl::follow_device(GenerationRecord& record) const {
   if (!stat || !*stat) return;
   const Identity now = identity_of(**stat);
   if (now.inode == record.identity.inode && now.birth_ns == record.identity.birth_ns) record.identity = now;
+}
+
+/// Returns the generations whose files were copied to this place.
+std::vector<StreamId> AgentImpl::follow_files(std::vector<GenerationRecord>& records) {
+  for (GenerationRecord& record : records) follow_device(record);
+  return follow_copied_files(parts_, files_, records);
 }
 
 /// The hidden directory marks a source directory as the agent's. It counts only if the agent's user owns it, because a
@@ -233,7 +263,7 @@ Result<> AgentImpl::check_marker() {
 
 Result<> AgentImpl::load() {
   PH_TRY(parts_.tree.set_trust(parts_.options));
-  PH_TRY(check_marker());
+  if (!parts_.options.part.lock) PH_TRY(check_marker());
   PH_ASSIGN(auto clean, parts_.store.get(kCleanKey));
   parts_.last_run.stopped_cleanly = clean.has_value();
   PH_ASSIGN(auto targets, parts_.store.get(kTargetsKey));
@@ -243,11 +273,45 @@ Result<> AgentImpl::load() {
   PH_TRY(ledger_.arrivals().load());
   PH_TRY(ledger_.ids().load());
   PH_TRY(conversions_.load([this](const Error& error, ByteView key) { return damaged(error, key); }));
+  if (const std::string& suffix = parts_.options.part.suffix; !suffix.empty())
+    ledger_.put(std::string(kTargetsKey) + suffix, "1");
+  return parts_.options.part.has_share ? Result<>() : examine();
+}
+
+Result<> AgentImpl::examine() {
   PH_TRY(scanner_.load());
+  parts_.examined = true;
   table_.each([this](Generation& g) {
     if (!g.readable()) retirement_.consider(g);
   });
   return {};
+}
+
+Result<> AgentImpl::examine_late() {
+  if (parts_.options.part.lock && !unexamined_.claimed) {
+    PH_TRY(parts_.options.part.lock());
+    PH_TRY(check_marker());
+    unexamined_.claimed = true;
+  }
+  std::vector<GenerationRecord> records = std::exchange(unexamined_.records, {});
+  const std::vector<StreamId> copied = follow_files(records);
+  table_.identify(records);
+  for (const StreamId id : copied)
+    if (Generation* const g = table_.find(id)) ledger_.touch(*g);
+  return examine();
+}
+
+void AgentImpl::examine_shares() {
+  if (parts_.examined || stopped_) return;
+  const Result<> outcome = examine_late();
+  if (outcome) {
+    unexamined_.error.reset();
+    if (unexamined_.started) start();
+    return;
+  }
+  unexamined_.error = outcome.error();
+  if (!unexamined_.retry) unexamined_.retry = parts_.loop.make_timer();
+  unexamined_.retry->start(kExamineAgain, [this] { examine_shares(); });
 }
 
 std::vector<port::EventSource*> AgentImpl::sources() {
@@ -257,7 +321,11 @@ std::vector<port::EventSource*> AgentImpl::sources() {
 }
 
 void AgentImpl::start() {
-  if (parts_.options.tail.held) parts_.options.tail.held->clear();  // not earlier, because a reload can still fail
+  unexamined_.started = true;
+  if (!parts_.examined) return;
+  const std::set<StreamId> others = std::exchange(parts_.of_other_parts, {});
+  if (parts_.options.tail.held)  // not earlier, because a reload can still fail
+    std::erase_if(*parts_.options.tail.held, [&](const auto& file) { return !others.contains(file.first); });
   // Nothing is handed out before the marker of the clean stop is gone: from here on there may be something in flight.
   ledger_.remove(std::string(kCleanKey));
   ledger_.when_durable([this] {
@@ -274,6 +342,7 @@ void AgentImpl::start() {
 
 void AgentImpl::stop(port::Task done) {
   stopped_ = true;
+  if (!parts_.examined) return done();  // it knows no more than the store
   parts_.running = false;
   retirement_.stop();
   scanner_.stop();
@@ -309,8 +378,16 @@ void AgentImpl::finish(port::Task done) {
   // next start would send their events again, in other blocks, and the letters would be written once more.
   parts_.disk.run([] {},
                   [this, alive = parts_.alive, done = std::move(done)]() mutable {
-                    if (*alive) ledger_.finish(std::move(done));
+                    if (*alive) mark_clean_stop(std::move(done));
                   });
+}
+
+/// The marker stands for all agents of the store, so the last one writes it, behind the records of the others.
+void AgentImpl::mark_clean_stop(port::Task done) {
+  if (!parts_.options.part.running) return ledger_.finish(std::move(done));
+  ledger_.when_durable([this, then = std::move(done)]() mutable {
+    --*parts_.options.part.running == 0 ? ledger_.finish(std::move(then)) : then();
+  });
 }
 
 AgentStats AgentImpl::stats() const {
@@ -336,6 +413,8 @@ AgentStats AgentImpl::stats() const {
 
 std::vector<AgentAlarm> AgentImpl::alarms() const {
   std::vector<AgentAlarm> out;
+  if (const std::optional<Error>& error = unexamined_.error)
+    out.push_back({"file_unreadable", parts_.options.dir, "its events wait: " + error->to_string()});
   scanner_.add_alarms(out);
   table_.add_alarms(out);
   if (const uint64_t records = parts_.stats.records_damaged)

@@ -16,9 +16,9 @@
 //   past files    remembers the content of ended logs             past_files.h
 //   retirement    rotation, proof that no writer is left, deletion   retirement.h
 //
-// Cursors of different targets are independent. Owned by the event plane's loop; only store writes, syncs and
-// dead letters run on the disk thread. Limits: open descriptors, memory for one block while reading, and the counters
-// of AgentStats.
+// Cursors of different targets are independent. Owned by the event plane's loop, or by a strand (split_agent.h); only
+// store writes, syncs and dead letters run on the disk thread. Limits: open descriptors, memory for one block while
+// reading, and the counters of AgentStats.
 #pragma once
 
 #include <cstdint>
@@ -109,6 +109,17 @@ struct RunOptions {
   std::string ids_file;  // see line_ids.h; empty: the ids of lines depend on no run
 };
 
+/// For one of several agents that use the same store (split_agent.h).
+struct PartOptions {
+  std::string suffix;  // of the keys that each agent has for itself; empty for the first one
+  /// Returns true if this agent has the generations of a directory; empty: it has all.
+  std::function<bool(std::string_view directory)> owns;
+  std::shared_ptr<size_t> running;         // agents that have not stopped; null: there is only this one
+  port::DiskQueue* source_disk = nullptr;  // for jobs in the source directory; null: the usual one
+  bool has_share = false;                  // open() does not look at the source files, but examine_shares() does
+  std::function<Result<>()> lock{};        // if `dir` itself is on a share: keeps other nodes out of it
+};
+
 /// `dir` is absolute, without a trailing slash, or empty. Without `mode_set`, a directory that is not empty and has no
 /// marker of the agent is refused, because mode spool deletes delivered files.
 struct AgentOptions : settings::Agent {
@@ -122,6 +133,7 @@ struct AgentOptions : settings::Agent {
   RunOptions run;
   std::vector<RouteOptions> routes;
   TailOptions tail;
+  PartOptions part;
   /// The route (index) of a category; nullopt: none, the file stays.
   std::function<std::optional<size_t>(std::string_view category)> route_of;
   /// Returns the offset at which to start a file that is seen for the first time; empty: 0. For files that another
@@ -292,10 +304,15 @@ class Agent {
   virtual std::vector<port::EventSource*> sources() = 0;
   /// Begins to watch, hand out, rotate and delete.
   virtual void start() = 0;
+  /// Looks at the source files on shares, as open() does for local ones. Call it before the targets start. If a share
+  /// is slow, this goes on in the background, and the start of its files follows. Errors are alarms.
+  virtual void examine_shares() = 0;
   /// Hands out nothing more and writes everything down; `done` runs on the loop once that is on disk.
   virtual void stop(port::Task done) = 0;
-  /// Looks for new files and lines now. Returns false without a scan if the agent does not run yet, or any more.
-  virtual bool scan() = 0;
+  /// Returns false if the agent does not run yet, or any more.
+  virtual bool running() const = 0;
+  /// Looks for new files and lines now, if it runs. Then `done` runs.
+  virtual void scan(port::Task done) = 0;
   /// Stores the cursors, and deletes the tail copies that no target needs any more. Then `done` runs, unless the agent
   /// stops before.
   virtual void store_cursors(port::Task done) = 0;

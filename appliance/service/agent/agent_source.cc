@@ -286,7 +286,7 @@ port::WriteBatch AgentSource::advance_entries(StreamId stream, uint64_t settled,
   if (!g.record.stored && g.record.has_reading) entries.put(reading_key(g.id), encode(Conversions::record_of(g)));
   if (g.sync.marks_stored) entries.put(marks_key(g.id), encode_marks(g));  // the ledger may write them later than this
   entries.put(cursor_key(g.id, target_.name), encode(Ledger::record_of(*c)));
-  entries.put(counter_key(route_, target_.name), encode(counted_));
+  entries.put(counter_key(parts_.counted_route(route_), target_.name), encode(counted_));
   return entries;
 }
 

@@ -44,7 +44,9 @@ Result<> Arrivals::load() {
   if (!parts_.last_run.targets_known && parts_.table->size() == 0) earliest_ = parts_.loop.wall_now();
   return parts_.store.scan(kArrivalsPrefix, [this](ByteView key, ByteView value) {
     const ByteView numbers = key.substr(kArrivalsPrefix.size());
-    Generation* const g = numbers.size() == 16 ? parts_.table->find(StreamId{load_key(numbers.data())}) : nullptr;
+    const StreamId id{numbers.size() == 16 ? load_key(numbers.data()) : 0};
+    if (parts_.of_other_parts.contains(id)) return true;
+    Generation* const g = parts_.table->find(id);
     const uint64_t page = g ? load_key(numbers.data() + 8) : 0;
     if (g && (g->arrivals.times.parts() == 0 || page == g->arrivals.stored_pages.last) &&
         g->arrivals.times.load_page(page, value)) {

@@ -54,16 +54,14 @@ Result<> Conversions::load(const std::function<Result<>(const Error&, ByteView k
   std::set<uint64_t> used;
   PH_TRY(parts_.store.scan(kReadingPrefix, [&](ByteView key, ByteView value) {
     auto record = decode_reading(value);
-    const Generation* const g = key.size() == kReadingPrefix.size() + 8
-                                    ? parts_.table->find(StreamId{load_key(key.data() + kReadingPrefix.size())})
-                                    : nullptr;
+    const StreamId id{key.size() == kReadingPrefix.size() + 8 ? load_key(key.data() + kReadingPrefix.size()) : 0};
     if (!record) outcome = damaged(record.error(), key);
-    if (!record || !g) {
+    if (!record || (!parts_.table->find(id) && !parts_.of_other_parts.contains(id))) {
       parts_.ledger->remove(std::string(key));
     } else {
       used.insert(record->rules);
       for (const ReadingRecord::Pin& pin : record->pins) used.insert(pin.rules);
-      readings[g->id] = std::move(*record);
+      readings[id] = std::move(*record);
     }
     return outcome.has_value();
   }));
@@ -74,7 +72,7 @@ Result<> Conversions::load(const std::function<Result<>(const Error&, ByteView k
     if (!made) outcome = damaged(made.error(), key);
     if (made && *made && used.contains((*made)->id))
       (*made)->stored = true;
-    else
+    else if (parts_.options.part.suffix.empty())  // it writes first, so another agent can store the rules again
       parts_.ledger->remove(std::string(key));
     return outcome.has_value();
   }));

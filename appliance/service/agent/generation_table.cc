@@ -160,6 +160,16 @@ Generation& GenerationTable::load(GenerationRecord record, std::map<std::string,
   return ref;
 }
 
+void GenerationTable::identify(const std::vector<GenerationRecord>& records) {
+  for (const GenerationRecord& record : records) {
+    Generation* const g = find(record.id);
+    if (!g || g->identity == record.identity) continue;
+    detach(*g);
+    g->identity = record.identity;
+    if (g->readable()) attach(*g);
+  }
+}
+
 void GenerationTable::load_ended(Generation& g) {
   if (g.truncated && parts_.tails(g)) g.retirement.kept_until = parts_.loop.now() + kCopyAwaited;
   release_former(g);

@@ -49,6 +49,8 @@ struct Parts {
   AgentStats stats{};
   TailStats tail_stats{};
   std::vector<std::vector<AgentSource*>> sources_of_route{};
+  std::set<StreamId> of_other_parts{};  // generations; only until the start
+  bool examined = false;                // the stored generations were compared with the source files
   std::shared_ptr<bool> alive = std::make_shared<bool>(true);  // posted tasks outlive us at shutdown
 
   GenerationTable* table = nullptr;
@@ -71,6 +73,9 @@ struct Parts {
   /// Absolute path of an entry.
   std::string path(std::string_view directory, std::string_view name) const;
   std::string path(const Generation& g) const { return path(g.directory, g.name); }
+  port::DiskQueue& source_disk() const { return options.part.source_disk ? *options.part.source_disk : disk; }
+  /// Returns the name of a route in the keys of its counters.
+  std::string counted_route(const std::string& route) const { return route + options.part.suffix; }
   /// Runs `task` on the loop unless the agent is gone by then.
   void post(port::Task task);
 };
@@ -92,6 +97,8 @@ class GenerationTable {
   /// Takes a stored generation in; its cursors begin as stored (by target), new targets at 0. If the route has a new
   /// target instead of one that it lost, the new one begins where the lost one stood.
   Generation& load(GenerationRecord record, std::map<std::string, CursorRecord> cursors, TailCopy copied);
+  /// Before the first scan: gives loaded generations the identities that these records have now.
+  void identify(const std::vector<GenerationRecord>& records);
   /// A file not seen before: a new id, cursors at `start`.
   Generation& create(Place place, const port::FileStat& stat, uint64_t start = 0);
   /// The file of `old` now has other content: ends `old`, and counts its unread bytes as dropped.

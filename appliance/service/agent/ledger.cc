@@ -63,7 +63,8 @@ void Ledger::touch(AgentSource& source) {
 
 void Ledger::touch_loss(const AgentSource& source) {
   if (!source.commits_itself && !losses_apart_.contains(&source)) return;
-  put(loss_key(source.route(), source.target()), encode(CounterRecord{.dropped_bytes = source.counted_.dropped_bytes}));
+  put(loss_key(parts_.counted_route(source.route()), source.target()),
+      encode(CounterRecord{.dropped_bytes = source.counted_.dropped_bytes}));
 }
 
 void Ledger::when_durable(port::Task task) {
@@ -188,7 +189,7 @@ void Ledger::build(Flush& f) {
     if (s->letters_pending() > 0) {
       kept_sources.push_back(s);
     } else if (!s->commits_itself) {
-      f.batch.put(counter_key(s->route(), s->target()), encode(s->counted_));
+      f.batch.put(counter_key(parts_.counted_route(s->route()), s->target()), encode(s->counted_));
       s->counts_.stage(f.batch);
       f.sources.push_back(s);
     }

@@ -11,7 +11,8 @@ TEST(MarkedLines, waits_for_the_acknowledgement_of_present_lines_only) {
   test::AgentBench b;
   b.start();
   b.append("x.log", "one\n");
-  ASSERT_TRUE(b.agent->scan());
+  ASSERT_TRUE(b.agent->running());
+  b.agent->scan([] {});
   port::EventSource::Mark mark = b.puller().source.mark();
   EXPECT_FALSE(mark());
   ASSERT_TRUE(b.puller().pull());

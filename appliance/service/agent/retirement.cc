@@ -43,7 +43,7 @@ void Retirement::make_hidden_directory() {
   auto outcome = std::make_shared<Result<>>();
   auto opened = parts_.tree.directory("");
   if (!opened) *outcome = std::unexpected(opened.error());
-  parts_.disk.run(
+  parts_.source_disk().run(
       [outcome, root = opened ? *opened : nullptr] {
         if (root) *outcome = root->make_private(std::string(kHiddenDirectory));
         if (*outcome) *outcome = root->sync();
@@ -428,7 +428,7 @@ void Retirement::sync_removals() {
   }
   syncing_ = !syncs->empty();
   if (!syncing_) return;
-  parts_.disk.run(
+  parts_.source_disk().run(
       [syncs] {
         for (Sync& s : *syncs)
           if (s.directory) s.outcome = s.directory->sync();

@@ -185,7 +185,8 @@ void Scanner::rescan_within(Duration delay) {
 }
 
 Result<> Scanner::load() {
-  PH_TRY(trees_.load());
+  const bool first = scan_ == 0;
+  if (first) PH_TRY(trees_.load());
   // A known file is read to its end, also if its link is gone.
   parts_.table->each([this](const Generation& g) {
     if (in_tree(g.directory) && parts_.tree.contains(g.directory)) add_directory(g.directory);
@@ -196,8 +197,8 @@ Result<> Scanner::load() {
   const auto admit = [this](const Archive& archive) {
     return admit_unpacked(archive.directory, archive.plain_name, archive.stat);
   };
-  PH_TRY(parts_.lost_files->load({enters, admit}));
-  PH_TRY(starts_.load());
+  if (first) PH_TRY(parts_.lost_files->load({enters, admit}));
+  if (first) PH_TRY(starts_.load());
   PH_TRY(scan_all());
   starts_.end_first_scan();
   // A file can be copied and truncated after its directory was listed. Such a copy must be found before the agent runs:

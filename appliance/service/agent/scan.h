@@ -37,7 +37,7 @@ class Scanner {
   Scanner(Parts& parts, WatcherFactory make_watcher);
 
   /// Looks at everything for the first time. Errors: agent.bad_pattern; file.* when the source directory itself cannot
-  /// be listed.
+  /// be listed. The call can then be repeated.
   Result<> load();
   /// Begins to watch, poll and rescan.
   void start();

@@ -79,7 +79,7 @@ Result<chunk::CategoryPlace> Context::place_of(const std::string& category, bool
   const settings::Files* const in_use = files_in_use();
   if (!in_use) return fail(errors::no_files, "this node stores no events: receiver.dir is not set");
   if (settings::options_of(*in_use, category).mode != settings::FileMode::chunks &&
-      (follow || !files.open_directory(in_use->dir + "/" + category)))
+      (follow || (!on_share(in_use->dir) && !files.open_directory(in_use->dir + "/" + category))))
     return fail(errors::conflict, "the category " + category + " has mode = \"plain\"; only chunks can be read");
   return chunk::CategoryPlace{files, store, in_use->dir, category, context_directory};
 }

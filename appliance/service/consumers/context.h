@@ -57,6 +57,8 @@ struct Context {
   std::function<const settings::Files*()> files_in_use;  // returns null if the node writes no files
   std::function<std::vector<LostDisk>()> lost_disks = [] { return std::vector<LostDisk>(); };
   std::string context_directory{};  // of chunks
+  /// Returns true for a directory that only `jobs` may use, because it is on a file share.
+  std::function<bool(const std::string& path)> on_share = [](const std::string&) { return false; };
 
   /// Returns the category in the path of a request, if the caller may read its events.
   Result<chunk::CategoryPlace> place_of(const http::Exchange& exchange) const;

@@ -2,6 +2,7 @@
 
 #include "base/guarded.h"
 #include "base/log.h"
+#include "port/strand_source.h"
 #include "service/events/packed.h"
 
 namespace ph::relay {
@@ -48,7 +49,7 @@ void FilesTarget::pump() {
   }
   if (!look_again_->pending()) resume_held();
   size_t kept = 0, back = 0;
-  while (kept < kGroupBytes && back < kGroupBytes && waiting_bytes_ < kWaitingBytes) {
+  while (!finishing_ && kept < kGroupBytes && back < kGroupBytes && waiting_bytes_ < kWaitingBytes) {
     auto batch = port::batch_of(source_.next(kGroupBytes - kept));
     if (!batch) break;
     const size_t bytes = batch->packed.size();
@@ -57,21 +58,15 @@ void FilesTarget::pump() {
   if (back >= kGroupBytes && group_.empty()) pump_.soon();  // others are still to be asked for theirs
   if ((!waiting_.empty() || !held_.empty()) && !look_again_->pending())
     look_again_->start(kRetryAfter, [this] { pump_.soon(); });
-  if (!group_.empty()) write();
+  awaits_entries_ = advancing_ > 0;
+  if (!group_.empty() && !awaits_entries_) write();
 }
 
 /// Resumes streams with a category that is free again. Reading their events to find that out would repeat the same
 /// reads.
 void FilesTarget::resume_held() {
-  for (auto it = held_.begin(); it != held_.end();) {
-    if (!sink_.block_reason(it->second).empty()) {
-      ++it;
-      continue;
-    }
-    const StreamId stream = it->first;
-    it = held_.erase(it);
-    source_.resume(stream);
-  }
+  for (const auto& [stream, category] : std::map(held_))  // a stream can close during a call of the sink
+    if (sink_.block_reason(category).empty() && held_.erase(stream) > 0) source_.resume(stream);
 }
 
 chunk::Planned FilesTarget::planned(const std::string& category) const {
@@ -111,7 +106,7 @@ bool FilesTarget::place(port::Batch batch) {
     held_[batch.stream] = std::move(category);
     return false;
   }
-  if (behind || (!category.empty() && !displaced(batch))) {
+  if (behind || (!category.empty() && (port::waits_for_share(source_) || !displaced(batch)))) {
     waiting_streams_.insert(batch.stream);
     waiting_bytes_ += batch.packed.size();
     waiting_.push_back(std::move(batch));
@@ -132,9 +127,17 @@ bool FilesTarget::place(port::Batch batch) {
     refused_.emplace(batch.stream, first);
     source_.rejected(batch.stream, first, last, encoded, fault);
   });
-  entries_.append(source_.advance_entries(batch.stream, batch.last, batch.events));
+  advance(batch);
   group_.push_back(std::move(batch));
   return true;
+}
+
+void FilesTarget::advance(const port::Batch& batch) {
+  ++advancing_;
+  port::in_turn(source_, [this, stream = batch.stream, last = batch.last, events = batch.events] {
+    entries_.append(source_.advance_entries(stream, last, events));
+    if (--advancing_ == 0 && std::exchange(awaits_entries_, false)) loop_.post(guarded(alive_, [this] { write(); }));
+  });
 }
 
 void FilesTarget::write() {

@@ -2,7 +2,8 @@
 // cursor. Chunk and cursor therefore always agree, and no event is repeated after a crash. If a category is blocked,
 // because another entry is in place of its files or its quota is used up, its stream waits: the source takes the events
 // back, or they wait here. Other streams continue while less than kWaitingBytes wait here. While the disk is full, no
-// events are taken from the source.
+// events are taken from the source. If the files are on a share, `loop` is their strand, and each call of the sink can
+// pause this object (port/shares.h).
 #pragma once
 
 #include <map>
@@ -43,6 +44,7 @@ class FilesTarget final : public Output {
   void resume_held();
   std::string blocked(const port::Batch& batch) const;
   bool displaced(const port::Batch& batch) const;
+  void advance(const port::Batch& batch);
   void write();
 
   port::EventSource& source_;
@@ -54,6 +56,8 @@ class FilesTarget final : public Output {
   std::map<std::string, uint64_t> planned_;  // bytes of the group by category, before write() passes them to the sink
   uint64_t planned_bytes_ = 0;
   port::WriteBatch entries_;
+  size_t advancing_ = 0;              // batches of the group whose entries a busy source still owes
+  bool awaits_entries_ = false;       // the group is complete otherwise
   std::vector<port::Batch> waiting_;  // above the cursor
   std::set<StreamId> waiting_streams_;
   std::map<StreamId, std::string> held_;  // streams whose source took the events back, with the blocked category

@@ -13,6 +13,7 @@
 #include "codec/event/retained_state.h"
 #include "codec/mqtt/properties.h"
 #include "codec/mqtt/text.h"
+#include "port/strand_source.h"
 #include "service/events/message_age.h"
 #include "service/events/packed.h"
 
@@ -122,14 +123,15 @@ bool MqttTarget::needs_mark(const Piece& piece) const {
 void MqttTarget::settle(uint64_t upto, uint64_t events, port::Task then) {
   ++settling_;
   const StreamId stream = batch_->stream;
-  sink_.settle(stream, upto, source_.advance_entries(stream, upto, events),
-               guarded(alive_,
-                       [this, stream, upto, then = std::move(then)]() mutable {
-                         --settling_;
-                         source_.far_advanced(stream, upto);
-                         if (phase_ != Phase::stopped) then();
-                       }),
-               !source_.syncs_before_release());
+  auto settled = guarded(alive_, [this, stream, upto, then = std::move(then)]() mutable {
+    --settling_;
+    source_.far_advanced(stream, upto);
+    if (phase_ != Phase::stopped) then();
+  });
+  port::in_turn(source_, [this, stream, upto, events, done = std::move(settled)]() mutable {
+    sink_.settle(stream, upto, source_.advance_entries(stream, upto, events), std::move(done),
+                 !source_.syncs_before_release());
+  });
 }
 
 std::string MqttTarget::topic_of(const event::Block& block) const {

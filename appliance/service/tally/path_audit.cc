@@ -100,7 +100,8 @@ void PathAudit::set_exits(const Flow& flow) {
 void PathAudit::note_dead_letters() {
   std::map<std::string, uint64_t> letters = parts_.dead_letters();
   for (const auto& [prefix, known] : parts_.books.all()) {
-    if (known.has_letters == (letters[known.queue()] > 0)) continue;
+    const std::string route = known.queue().substr(0, known.queue().find('/'));  // without the suffix of an agent
+    if (known.has_letters == (letters[route] > 0)) continue;
     Book& book = parts_.books.book(known.kind(), known.queue(), known.target());
     book.has_letters = !book.has_letters;
     for (const auto& [flow, entry] : book.entries()) book.touch(entry);

@@ -1,7 +1,6 @@
 #include "store/chunk/files_sink.h"
 
 #include <algorithm>
-#include <cerrno>
 #include <deque>
 #include <utility>
 
@@ -76,6 +75,11 @@ struct WriterReport {
   std::string trouble;  // of plain logs
 };
 
+struct BlockedOnShare {
+  std::vector<BlockedCategory> latest;
+  bool asked = false;
+};
+
 class SinkImpl final : public FilesSink {
  public:
   SinkImpl(FilesSinkOptions options, port::Loop& loop, port::Files& files, port::KeyedStore& store,
@@ -84,18 +88,26 @@ class SinkImpl final : public FilesSink {
 
   std::string_view refuses(std::string_view name, Planned planned) override;
   bool knows(const std::string& category) const override { return categories_.counts(category); }
-  bool expire_empty(const std::vector<std::string>& names) override { return categories_.expire_empty(names); }
+  bool expire_empty(const std::vector<std::string>& names) override {
+    return on_strand([this, names] { return categories_.expire_empty(names); }, false);
+  }
   std::string_view block_reason(std::string_view name, Planned planned) override;
   bool displaces(std::string_view name) override { return &categories_.place_of(name) != &categories_.get(name); }
   bool room() override { return !options_.reserve || options_.reserve->room(); }
   std::vector<BlockedCategory> blocked_categories() override;
-  bool accept_directory() override { return !directory_.device() && use_directory().has_value(); }
+  bool accept_directory() override {
+    return !directory_.device() &&
+           on_strand([this] { return directory_.device() || (!unusable() && use_directory()); }, true);
+  }
   void append(const event::Block& block, std::string_view peer_site) override;
   std::shared_ptr<void> watch(std::function<void(const event::Block&)> seen) override {
     return watchers_.add(std::move(seen));
   }
   void hurry_retention() override {
-    if (directory_.device() && sizes_.idle()) sizes_.begin_round();
+    const auto begin_round = [this] {
+      if (directory_.device() && sizes_.idle()) sizes_.begin_round();
+    };
+    options_.strand ? options_.strand->run(begin_round) : begin_round();
   }
   FilesSinkStats stats() const override;
   Usage removable() const override { return sizes_.removable(); }
@@ -112,7 +124,10 @@ class SinkImpl final : public FilesSink {
   Result<> check_directory();
   Result<> use_directory();
   bool awaits_directory();
-  bool share_hangs() const;
+  /// While the sink awaits its directory: returns true if the cause is an error of its share.
+  bool unusable() const { return options_.strand && failure_; }
+  std::vector<BlockedCategory> check_blocked();
+  bool on_strand(std::function<bool()> work, bool if_late) const;
   Result<> check_mounted(const Group& group);
   uint64_t unwritten_bytes() const;
   void queue(Category& c);
@@ -141,6 +156,7 @@ class SinkImpl final : public FilesSink {
   Pending pending_;
   std::deque<Group> groups_;  // begun, not finished: one being written, and perhaps one that fails with it
   WriterReport written_;
+  BlockedOnShare blocked_;
   std::optional<Error> failure_;  // of the last group with lines
   std::unique_ptr<port::Timer> retry_timer_;
 
@@ -175,12 +191,17 @@ SinkImpl::SinkImpl(FilesSinkOptions options, port::Loop& loop, port::Files& file
       plain_writer_(files, store, open_files_, cut_, compressor_, options_.dir, options_.state_directory + "/journal",
                     options_.sync_each_max) {}
 
+/// A directory on a share is checked in the background, and its errors are alarms.
 Result<> SinkImpl::start() {
-  PH_TRY(make_durable_directory(files_, options_.dir));
+  if (!options_.strand) PH_TRY(make_durable_directory(files_, options_.dir));
   PH_TRY(make_durable_directory(files_, options_.state_directory));
   PH_TRY(make_durable_directory(files_, options_.state_directory + "/cut"));
   PH_TRY(totals_.load(store_));
   PH_TRY(plain_writer_.open([this](std::string_view name) -> PlainCategory& { return categories_.get(name).plain; }));
+  if (options_.strand) {
+    retry_timer_->start(Duration::zero(), [this] { awaits_directory(); });
+    return {};
+  }
   PH_TRY(check_directory());
   if (!directory_.device()) log_error("files_directory_replaced", {{"directory", options_.dir}});
   return {};
@@ -189,6 +210,10 @@ Result<> SinkImpl::start() {
 /// Begins to use the directory, unless it has replaced the former one. A copy on a new disk is another directory, too,
 /// but it has the categories, and needs no operator.
 Result<> SinkImpl::check_directory() {
+  if (options_.strand) {
+    PH_TRY(make_durable_directory(files_, options_.dir));
+    PH_TRY(options_.lock());
+  }
   PH_ASSIGN(const bool replaced, directory_.replaced());
   PH_ASSIGN(const bool foreign, replaced ? categories_.all_gone() : false);
   return foreign ? Result<>() : use_directory();
@@ -209,16 +234,16 @@ Result<> SinkImpl::use_directory() {
 
 /// Returns true while the former directory is missing. Its disk may be mounted at any time.
 bool SinkImpl::awaits_directory() {
-  if (directory_.check_is_due(loop_.now())) (void)check_directory();  // after an error, the sink keeps waiting
+  if (directory_.check_is_due(loop_.now())) {
+    const Result<> checked = check_directory();  // after an error, the sink keeps waiting
+    if (options_.strand) failure_ = checked ? std::nullopt : std::optional(checked.error());
+  }
   return !directory_.device();
 }
 
-/// Returns true if the directory is on a file share that does not answer. Its lines must then stay out of the groups,
-/// or the events of all other routes would fail with them. The call returns at once while an earlier one is overdue.
-bool SinkImpl::share_hangs() const {
-  if (!failure_ || failure_->os_error != ETIMEDOUT) return false;
-  const auto space = files_.space(options_.dir);
-  return !space && space.error().os_error == ETIMEDOUT;
+/// Runs work with the files for a caller on the event loop, who gets `if_late` instead of a wait for a slow share.
+bool SinkImpl::on_strand(std::function<bool()> work, bool if_late) const {
+  return options_.strand ? port::ask_briefly(*options_.strand, std::move(work)).value_or(if_late) : work();
 }
 
 // --- lines
@@ -233,8 +258,7 @@ std::string_view SinkImpl::refuses(std::string_view name, Planned planned) {
 
 std::string_view SinkImpl::block_reason(std::string_view name, Planned planned) {
   if (!categories_.fault_of(name).empty()) return {};
-  if (awaits_directory()) return kReplacedReason;
-  if (share_hangs()) return "the file share of receiver.dir does not answer";
+  if (awaits_directory()) return unusable() ? "receiver.dir cannot be used" : kReplacedReason;
   const bool quota = options_.on_quota == OnQuota::block;
   const Category* c = categories_.checked(name);
   if (!c) return quota ? sizes_.all_used_up(planned) : std::string_view();
@@ -243,10 +267,17 @@ std::string_view SinkImpl::block_reason(std::string_view name, Planned planned) 
   return c->block_reason.empty() && quota ? sizes_.used_up(*c, planned) : c->block_reason;
 }
 
+/// On a share, it returns the result of the previous check.
 std::vector<BlockedCategory> SinkImpl::blocked_categories() {
+  if (!options_.strand) return check_blocked();
+  if (!std::exchange(blocked_.asked, true)) options_.strand->run([this] { blocked_ = {check_blocked()}; });
+  return blocked_.latest;
+}
+
+std::vector<BlockedCategory> SinkImpl::check_blocked() {
   std::vector<BlockedCategory> out;
   if (awaits_directory()) {
-    out.push_back({"files_directory_replaced", options_.dir, std::string(kReplacedReason)});
+    if (!unusable()) out.push_back({"files_directory_replaced", options_.dir, std::string(kReplacedReason)});
     return out;
   }
   out = categories_.blocked();

@@ -37,6 +37,7 @@
 #include "port/files.h"
 #include "port/keyed_store.h"
 #include "port/loop.h"
+#include "port/shares.h"
 #include "store/chunk/chunk_index.h"
 #include "store/chunk/retention.h"
 #include "store/commit/committer.h"
@@ -60,6 +61,10 @@ struct FilesSinkOptions : settings::Files {
   size_t sync_each_max = 32;
   commit::DiskReserve* reserve = nullptr;  // of the directory's file system; no lines are written to its reserve
   Consumers* consumers = nullptr;          // null: there are no named ones
+  // If the directory is on a share: the loop of the sink and its committer. Only tasks of that strand may then call
+  // refuses(), block_reason(), displaces() and append().
+  port::Strand* strand = nullptr;
+  std::function<Result<>()> lock{};  // with `strand`: keeps other nodes out of the directory
   // decides on repacked chunks, marks, and deletions at the reserve
   std::function<DataLevel()> data_level = [] { return kCurrentLevel; };
   envelope::Here here{};
