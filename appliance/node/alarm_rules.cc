@@ -184,7 +184,7 @@ std::vector<admin::Alarm> AlarmRules::conditions(const MachineFacts& facts) {
     const chunk::FilesSink* const sink = assembly_.events().files();
     const bool upgraded =
         sink && !level_has(assembly_.storage().data_level(), ReleaseFeature::retention_of_unconfirmed);
-    if (const commit::DiskReserve* const reserve = assembly_.events().files_reserve()) {
+    if (const commit::DiskReserve* const reserve = assembly_.events().targets().files_reserve()) {
       name_slowest_consumer(to, reserve->directory(), consumers);
       if (upgraded) name_waiting_deletions(to, reserve->directory(), *sink);
     }
@@ -237,7 +237,7 @@ void AlarmRules::add_store_alarms(const MachineFacts& facts, std::vector<admin::
   const auto add_full = [&](const std::string& error) {
     const settings::Settings& used = *assembly_.settings();
     const bool of_chunks = used.receiver && !used.receiver->dir.empty() && error.contains(used.receiver->dir);
-    const commit::DiskReserve* const reserve = of_chunks ? assembly_.events().files_reserve() : nullptr;
+    const commit::DiskReserve* const reserve = of_chunks ? assembly_.events().targets().files_reserve() : nullptr;
     add(to, "disk_full", reserve ? reserve->directory() : used.node.data_dir, error);
   };
   for (const relay::Condition& f : facts.store_findings) add(to, f.code, f.about, f.text);
@@ -282,7 +282,7 @@ void AlarmRules::add_disk_forecasts(std::vector<admin::Alarm>& to) {
   const auto& receiver = assembly_.settings()->receiver;
   const chunk::FilesSink* const sink = assembly_.events().files();
   const bool limited = sink && receiver && receiver->retain_size;
-  const commit::DiskReserve* const of_chunks = limited ? assembly_.events().files_reserve() : nullptr;
+  const commit::DiskReserve* const of_chunks = limited ? assembly_.events().targets().files_reserve() : nullptr;
   for (const auto& [device, reserve] : assembly_.storage().reserves()) {
     std::optional<port::DiskSpace> space = reserve->usable();
     if (!space) continue;

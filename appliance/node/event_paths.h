@@ -80,9 +80,8 @@ class EventPaths {
   /// Returns the function that finds the routes of an MQTT message, for any thread; null: no route has topics.
   std::shared_ptr<const relay::Tap::Match> match_topics() const;
   const relay::SeenEvents& seen() const { return *seen_; }
-  const ReceivedFiles* received_files() const { return files_.get(); }  // null: there is no directory for them
-  chunk::FilesSink* files() const { return files_ ? &files_->sink() : nullptr; }
-  const relay::EntryFilters* filters() const { return filters_.get(); }  // null before open()
+  chunk::FilesSink* files() const { return files_ ? &files_->sink() : nullptr; }  // null: no received files
+  const relay::EntryFilters* filters() const { return filters_.get(); }           // null before open()
   const RouteQueues& queues() const { return *queues_; }
   agent::Agent* agent() const { return agent_.get(); }  // null: no source directory
   Interest& interest() const { return *interest_; }

@@ -35,6 +35,13 @@ Result<> check_shares(port::Shares* shares) {
   return {};
 }
 
+void watch_mounts(port::Timer& timer, const std::function<void()>& check_mounts) {
+  timer.start(kMountsCheck, [&timer, check_mounts] {
+    check_mounts();
+    watch_mounts(timer, check_mounts);
+  });
+}
+
 }  // namespace
 
 EventPlane::EventPlane(SettingsPtr settings, const Ports& ports, Storage& storage)
@@ -82,18 +89,13 @@ void EventPlane::disconnect() {
 }
 
 Result<> EventPlane::start() {
-  if (ports_.shares) watch_mounts();
+  const auto check_mounts = [this] {
+    if (step_ != Step::none || stopping_ || !paths_->has_new_share() || !check_shares(ports_.shares)) return;
+    log_info("file_share_mounted", {});
+    begin(plan_);
+  };
+  if (ports_.shares) watch_mounts(*mounts_timer_, check_mounts);
   return paths_->start();
-}
-
-void EventPlane::watch_mounts() {
-  mounts_timer_->start(kMountsCheck, [this] {
-    if (step_ == Step::none && !stopping_ && paths_->has_new_share() && check_shares(ports_.shares)) {
-      log_info("file_share_mounted", {});
-      begin(plan_);
-    }
-    watch_mounts();
-  });
 }
 
 // --- the end of the node

@@ -82,12 +82,7 @@ class EventPlane {
 
   // References and pointers from here on are valid until the loop continues: a change replaces the objects.
   const relay::SeenEvents& seen() const { return paths_->seen(); }
-  chunk::FilesSink* files() const { return paths_->files(); }  // null: no directory for received files
-  const commit::DiskReserve* files_reserve() const { return files() ? &paths_->received_files()->reserve() : nullptr; }
-  /// See ReceivedFiles::after_share_commits().
-  void after_share_commits(port::Task done) const {
-    files() ? paths_->received_files()->after_share_commits(std::move(done)) : done();
-  }
+  chunk::FilesSink* files() const { return paths_->files(); }               // null: no directory for received files
   const relay::EntryFilters* filters() const { return paths_->filters(); }  // null: the paths are not open
   const RouteQueues& queues() const { return paths_->queues(); }
   agent::Agent* agent() const { return paths_->agent(); }  // null: no source directory
@@ -113,7 +108,6 @@ class EventPlane {
 
   EventPlane(SettingsPtr settings, const Ports& ports, Storage& storage);
   Result<> check(const settings::Settings& fresh) const;
-  void watch_mounts();
   void begin(Plan plan);
   void proceed();
   bool step();

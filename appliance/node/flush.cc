@@ -99,7 +99,7 @@ bool Flush::scan() {
     agent->scan(awaited_write());
   }
   if (upkeep_only_ && events_.files()) events_.files()->hurry_retention();
-  if (upkeep_only_) events_.after_share_commits(awaited_write());
+  if (upkeep_only_) events_.targets().after_share_commits(awaited_write());
   first_rows_.merge(present_rows());
   // If this commit fails, its events are not acknowledged and not stored, so there is nothing to wait for.
   committer_.request({}, {}, [written = awaited_write()](const Result<>&) mutable { written(); });
@@ -153,7 +153,7 @@ bool Flush::waits(const Marked& marked) const {
 
 void Flush::store() {
   step_ = Step::store;
-  events_.after_share_commits([this, written = awaited_write(), run = std::weak_ptr(writes_)]() mutable {
+  events_.targets().after_share_commits([this, written = awaited_write(), run = std::weak_ptr(writes_)]() mutable {
     if (run.expired()) return;
     store_cursors();
     written();

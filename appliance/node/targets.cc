@@ -122,6 +122,7 @@ Result<std::unique_ptr<relay::CommandInbox>> open_inbox(const settings::Upstream
 
 Result<std::unique_ptr<Targets>> Targets::open(const TargetsContext& context) {
   std::unique_ptr<Targets> out(new Targets(context.settings));
+  out->files_ = context.files;
   out->commands_ = command_switch(context);
   PH_ASSIGN(out->retained_, open_retained_exchange(context));
   relay::RetainedExchange* const retained = out->retained_.get();

@@ -70,6 +70,10 @@ class Targets {
   relay::CommandSwitch* commands() const { return commands_.get(); }
   /// Returns null for an object without targets.
   relay::RetainedExchange* retained() const { return retained_.get(); }
+  /// Returns null if the node writes no files.
+  const commit::DiskReserve* files_reserve() const { return files_ ? &files_->reserve() : nullptr; }
+  /// See ReceivedFiles::after_share_commits().
+  void after_share_commits(port::Task done) const { files_ ? files_->after_share_commits(std::move(done)) : done(); }
   /// Lets upstreams try refusing servers again, because credentials may have changed.
   void forget_refusals() const;
   /// Returns relay::UpstreamNetwork::failure_note() of an upstream.
@@ -83,6 +87,7 @@ class Targets {
 
   const settings::Settings& settings_;
   std::map<std::string, std::unique_ptr<relay::UpstreamNetwork>> networks_;  // by upstream
+  const ReceivedFiles* files_ = nullptr;
   std::shared_ptr<relay::CommandSwitch> commands_;
   std::unique_ptr<relay::RetainedExchange> retained_;
   std::shared_ptr<void> connections_watch_;

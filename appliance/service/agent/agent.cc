@@ -137,7 +137,7 @@ class AgentImpl : public Agent {
 /// Skips a damaged record, which is logged and counted. A record of a newer version stops the start.
 Result<> AgentImpl::damaged(const Error& error, ByteView key) {
   if (error.code == errors::newer_version) return std::unexpected(error);
-  if (!parts_.options.part.suffix.empty()) return {};  // the first agent reads the same records
+  if (!parts_.options.run.part.suffix.empty()) return {};  // the first agent reads the same records
   ++parts_.stats.records_damaged;
   log_error("agent_record_damaged", {{"key", to_hex(key)}, {"error", error.to_string()}});
   return {};
@@ -186,8 +186,8 @@ Result<> AgentImpl::load_generations() {
   std::vector<GenerationRecord> records;
   PH_TRY(parts_.store.scan(kGenerationPrefix, [&](ByteView key, ByteView value) {
     auto record = decode_generation(key, value);
-    if (record && parts_.options.part.owns && !parts_.options.part.owns(record->directory))
-      parts_.of_other_parts.insert(record->id);
+    if (record && parts_.options.run.part.owns && !parts_.options.run.part.owns(record->directory))
+      parts_.last_run.of_other_parts.insert(record->id);
     else if (record)
       records.push_back(std::move(*record));
     else if (auto d = damaged(record.error(), key); !d)
@@ -197,7 +197,7 @@ Result<> AgentImpl::load_generations() {
   PH_TRY(outcome);
   PH_ASSIGN(auto copies, copy_files_.load());
   std::vector<StreamId> copied;
-  if (parts_.options.part.has_share)
+  if (parts_.options.run.part.has_share)
     unexamined_.records = records;
   else
     copied = follow_files(records);
@@ -217,7 +217,7 @@ Result<> AgentImpl::load_generations() {
   }
   // A sink's commit may have been under way when its generation was forgotten.
   for (const auto& [generation, target] : cursor_names)
-    if (!table_.find(generation) && !parts_.of_other_parts.contains(generation))
+    if (!table_.find(generation) && !parts_.last_run.of_other_parts.contains(generation))
       ledger_.remove(cursor_key(generation, target));
   return {};
 }
@@ -263,7 +263,7 @@ Result<> AgentImpl::check_marker() {
 
 Result<> AgentImpl::load() {
   PH_TRY(parts_.tree.set_trust(parts_.options));
-  if (!parts_.options.part.lock) PH_TRY(check_marker());
+  if (!parts_.options.run.part.lock) PH_TRY(check_marker());
   PH_ASSIGN(auto clean, parts_.store.get(kCleanKey));
   parts_.last_run.stopped_cleanly = clean.has_value();
   PH_ASSIGN(auto targets, parts_.store.get(kTargetsKey));
@@ -273,14 +273,14 @@ Result<> AgentImpl::load() {
   PH_TRY(ledger_.arrivals().load());
   PH_TRY(ledger_.ids().load());
   PH_TRY(conversions_.load([this](const Error& error, ByteView key) { return damaged(error, key); }));
-  if (const std::string& suffix = parts_.options.part.suffix; !suffix.empty())
+  if (const std::string& suffix = parts_.options.run.part.suffix; !suffix.empty())
     ledger_.put(std::string(kTargetsKey) + suffix, "1");
-  return parts_.options.part.has_share ? Result<>() : examine();
+  return parts_.options.run.part.has_share ? Result<>() : examine();
 }
 
 Result<> AgentImpl::examine() {
   PH_TRY(scanner_.load());
-  parts_.examined = true;
+  parts_.last_run.examined = true;
   table_.each([this](Generation& g) {
     if (!g.readable()) retirement_.consider(g);
   });
@@ -288,8 +288,8 @@ Result<> AgentImpl::examine() {
 }
 
 Result<> AgentImpl::examine_late() {
-  if (parts_.options.part.lock && !unexamined_.claimed) {
-    PH_TRY(parts_.options.part.lock());
+  if (parts_.options.run.part.lock && !unexamined_.claimed) {
+    PH_TRY(parts_.options.run.part.lock());
     PH_TRY(check_marker());
     unexamined_.claimed = true;
   }
@@ -302,7 +302,7 @@ Result<> AgentImpl::examine_late() {
 }
 
 void AgentImpl::examine_shares() {
-  if (parts_.examined || stopped_) return;
+  if (parts_.last_run.examined || stopped_) return;
   const Result<> outcome = examine_late();
   if (outcome) {
     unexamined_.error.reset();
@@ -322,8 +322,8 @@ std::vector<port::EventSource*> AgentImpl::sources() {
 
 void AgentImpl::start() {
   unexamined_.started = true;
-  if (!parts_.examined) return;
-  const std::set<StreamId> others = std::exchange(parts_.of_other_parts, {});
+  if (!parts_.last_run.examined) return;
+  const std::set<StreamId> others = std::exchange(parts_.last_run.of_other_parts, {});
   if (parts_.options.tail.held)  // not earlier, because a reload can still fail
     std::erase_if(*parts_.options.tail.held, [&](const auto& file) { return !others.contains(file.first); });
   // Nothing is handed out before the marker of the clean stop is gone: from here on there may be something in flight.
@@ -342,7 +342,7 @@ void AgentImpl::start() {
 
 void AgentImpl::stop(port::Task done) {
   stopped_ = true;
-  if (!parts_.examined) return done();  // it knows no more than the store
+  if (!parts_.last_run.examined) return done();  // it knows no more than the store
   parts_.running = false;
   retirement_.stop();
   scanner_.stop();
@@ -384,9 +384,9 @@ void AgentImpl::finish(port::Task done) {
 
 /// The marker stands for all agents of the store, so the last one writes it, behind the records of the others.
 void AgentImpl::mark_clean_stop(port::Task done) {
-  if (!parts_.options.part.running) return ledger_.finish(std::move(done));
+  if (!parts_.options.run.part.running) return ledger_.finish(std::move(done));
   ledger_.when_durable([this, then = std::move(done)]() mutable {
-    --*parts_.options.part.running == 0 ? ledger_.finish(std::move(then)) : then();
+    --*parts_.options.run.part.running == 0 ? ledger_.finish(std::move(then)) : then();
   });
 }
 

@@ -102,13 +102,6 @@ struct SpareFiles {
 };
 static_assert(all_declared<SpareFiles>());
 
-/// The present run of the node.
-struct RunOptions {
-  std::string boot_id;   // of the running kernel; empty: unknown, taken as never rebooted
-  uint64_t epoch = 0;    // random
-  std::string ids_file;  // see line_ids.h; empty: the ids of lines depend on no run
-};
-
 /// For one of several agents that use the same store (split_agent.h).
 struct PartOptions {
   std::string suffix;  // of the keys that each agent has for itself; empty for the first one
@@ -118,6 +111,14 @@ struct PartOptions {
   port::DiskQueue* source_disk = nullptr;  // for jobs in the source directory; null: the usual one
   bool has_share = false;                  // open() does not look at the source files, but examine_shares() does
   std::function<Result<>()> lock{};        // if `dir` itself is on a share: keeps other nodes out of it
+};
+
+/// The present run of the node.
+struct RunOptions {
+  std::string boot_id;   // of the running kernel; empty: unknown, taken as never rebooted
+  uint64_t epoch = 0;    // random
+  std::string ids_file;  // see line_ids.h; empty: the ids of lines depend on no run
+  PartOptions part;      // the mounts of this run decide it
 };
 
 /// `dir` is absolute, without a trailing slash, or empty. Without `mode_set`, a directory that is not empty and has no
@@ -133,7 +134,6 @@ struct AgentOptions : settings::Agent {
   RunOptions run;
   std::vector<RouteOptions> routes;
   TailOptions tail;
-  PartOptions part;
   /// The route (index) of a category; nullopt: none, the file stays.
   std::function<std::optional<size_t>(std::string_view category)> route_of;
   /// Returns the offset at which to start a file that is seen for the first time; empty: 0. For files that another

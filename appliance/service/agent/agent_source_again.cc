@@ -13,7 +13,7 @@ namespace ph::agent {
 
 port::Content AgentSource::compare(StreamId stream, uint64_t end, uint32_t fingerprint) {
   const Cursor* const c = streams_.find(stream);
-  if (!c || end <= c->settled || !parts_.examined) return port::Content::unknown;
+  if (!c || end <= c->settled || !parts_.last_run.examined) return port::Content::unknown;
   Generation& g = *c->generation;
   if (c->end) return copy_reader_.compare(*c, end, fingerprint);
   const auto file = parts_.reader->file(g);

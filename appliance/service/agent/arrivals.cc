@@ -45,7 +45,7 @@ Result<> Arrivals::load() {
   return parts_.store.scan(kArrivalsPrefix, [this](ByteView key, ByteView value) {
     const ByteView numbers = key.substr(kArrivalsPrefix.size());
     const StreamId id{numbers.size() == 16 ? load_key(numbers.data()) : 0};
-    if (parts_.of_other_parts.contains(id)) return true;
+    if (parts_.last_run.of_other_parts.contains(id)) return true;
     Generation* const g = parts_.table->find(id);
     const uint64_t page = g ? load_key(numbers.data() + 8) : 0;
     if (g && (g->arrivals.times.parts() == 0 || page == g->arrivals.stored_pages.last) &&

@@ -56,7 +56,7 @@ Result<> Conversions::load(const std::function<Result<>(const Error&, ByteView k
     auto record = decode_reading(value);
     const StreamId id{key.size() == kReadingPrefix.size() + 8 ? load_key(key.data() + kReadingPrefix.size()) : 0};
     if (!record) outcome = damaged(record.error(), key);
-    if (!record || (!parts_.table->find(id) && !parts_.of_other_parts.contains(id))) {
+    if (!record || (!parts_.table->find(id) && !parts_.last_run.of_other_parts.contains(id))) {
       parts_.ledger->remove(std::string(key));
     } else {
       used.insert(record->rules);
@@ -72,7 +72,7 @@ Result<> Conversions::load(const std::function<Result<>(const Error&, ByteView k
     if (!made) outcome = damaged(made.error(), key);
     if (made && *made && used.contains((*made)->id))
       (*made)->stored = true;
-    else if (parts_.options.part.suffix.empty())  // it writes first, so another agent can store the rules again
+    else if (parts_.options.run.part.suffix.empty())  // it writes first, so another agent can store the rules again
       parts_.ledger->remove(std::string(key));
     return outcome.has_value();
   }));

@@ -55,6 +55,11 @@ bool rewind_to_awaited(CursorRecord& record, const TargetOptions& target, const 
   return true;
 }
 
+void detach_from(auto& by_inode, const Generation& g) {
+  auto it = by_inode.find({g.identity.device, g.identity.inode});
+  if (it != by_inode.end() && it->second == &g) by_inode.erase(it);
+}
+
 }  // namespace
 
 std::string Parts::path(std::string_view directory, std::string_view name) const {
@@ -164,7 +169,7 @@ void GenerationTable::identify(const std::vector<GenerationRecord>& records) {
   for (const GenerationRecord& record : records) {
     Generation* const g = find(record.id);
     if (!g || g->identity == record.identity) continue;
-    detach(*g);
+    detach_from(by_inode_, *g);
     g->identity = record.identity;
     if (g->readable()) attach(*g);
   }
@@ -387,7 +392,7 @@ void GenerationTable::move_to_copy(Generation& g, Place place, const port::FileS
 void GenerationTable::move_to_successor(Generation& g, const std::string& directory, const std::string& name,
                                         const port::FileStat& stat) {
   PH_ASSERT(g.readable(), "the end of a generation may have been reported");
-  detach(g);
+  detach_from(by_inode_, g);
   parts_.reader->close(g);
   g.state = GenerationState::live;
   g.identity = identity_of(stat);
@@ -400,7 +405,7 @@ void GenerationTable::move_to_successor(Generation& g, const std::string& direct
 }
 
 void GenerationTable::move_to_nameless(Generation& g, const port::FileStat& stat) {
-  detach(g);
+  detach_from(by_inode_, g);
   g.identity = identity_of(stat);
   if (!g.in_archive()) attach(g);
   g.copy = g.seen.unreadable = false;
@@ -473,7 +478,7 @@ Generation& GenerationTable::replace(Generation& old, const port::FileStat& stat
 void GenerationTable::end(Generation& g) {
   if (g.state == GenerationState::ended) return;
   const bool read_to_end = g.open.pinned;
-  detach(g);
+  detach_from(by_inode_, g);
   parts_.reader->close(g);
   g.state = GenerationState::ended;
   release_former(g);
@@ -573,7 +578,7 @@ void GenerationTable::erase(StreamId id) {
   if (it == generations_.end()) return;
   Generation& g = *it->second;
   if (g.seen.owner && --files_of_[*g.seen.owner] == 0) files_of_.erase(*g.seen.owner);
-  detach(g);
+  detach_from(by_inode_, g);
   parts_.reader->close(g);
   parts_.retirement->forget(g);
   parts_.copy_files->release(g.id, g.tail.copied, UINT64_MAX);
@@ -602,11 +607,6 @@ Generation* GenerationTable::by_inode(uint64_t device, uint64_t inode) {
 void GenerationTable::attach(Generation& g) {
   by_inode_[{g.identity.device, g.identity.inode}] = &g;
   devices_.insert(g.identity.device);
-}
-
-void GenerationTable::detach(Generation& g) {
-  auto it = by_inode_.find({g.identity.device, g.identity.inode});
-  if (it != by_inode_.end() && it->second == &g) by_inode_.erase(it);
 }
 
 void GenerationTable::grown(Generation& g, uint64_t size) {

@@ -33,6 +33,8 @@ class TailCopyFiles;
 struct LastRun {
   bool targets_known = false;  // each of its cursors has a record
   bool stopped_cleanly = false;
+  bool examined = false;                // its generations were compared with the source files
+  std::set<StreamId> of_other_parts{};  // its generations that other agents load; only until the start
 };
 
 struct Parts {
@@ -49,8 +51,6 @@ struct Parts {
   AgentStats stats{};
   TailStats tail_stats{};
   std::vector<std::vector<AgentSource*>> sources_of_route{};
-  std::set<StreamId> of_other_parts{};  // generations; only until the start
-  bool examined = false;                // the stored generations were compared with the source files
   std::shared_ptr<bool> alive = std::make_shared<bool>(true);  // posted tasks outlive us at shutdown
 
   GenerationTable* table = nullptr;
@@ -73,9 +73,9 @@ struct Parts {
   /// Absolute path of an entry.
   std::string path(std::string_view directory, std::string_view name) const;
   std::string path(const Generation& g) const { return path(g.directory, g.name); }
-  port::DiskQueue& source_disk() const { return options.part.source_disk ? *options.part.source_disk : disk; }
+  port::DiskQueue& source_disk() const { return options.run.part.source_disk ? *options.run.part.source_disk : disk; }
   /// Returns the name of a route in the keys of its counters.
-  std::string counted_route(const std::string& route) const { return route + options.part.suffix; }
+  std::string counted_route(const std::string& route) const { return route + options.run.part.suffix; }
   /// Runs `task` on the loop unless the agent is gone by then.
   void post(port::Task task);
 };
@@ -196,7 +196,6 @@ class GenerationTable {
   Generation& add_new(Place place, const port::FileStat& stat);
   void recover(Cursor& c, uint64_t copy_size);
   void attach(Generation& g);
-  void detach(Generation& g);
   /// Ends a cursor whose file cannot be read again and that had handed out `handed` of its `size` bytes when the
   /// process ended. Makes a Loss of the positions that receivers may have.
   void abandon(Cursor& c, uint64_t handed, uint64_t size);

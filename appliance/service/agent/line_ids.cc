@@ -89,7 +89,7 @@ Result<> LineIds::load() {
 Result<> LineIds::load_records() {
   return parts_.store.scan(kIdsPrefix, [this](ByteView key, ByteView value) {
     const StreamId id{key.size() == kIdsPrefix.size() + 8 ? load_key(key.data() + kIdsPrefix.size()) : 0};
-    if (parts_.of_other_parts.contains(id)) return true;
+    if (parts_.last_run.of_other_parts.contains(id)) return true;
     auto history = value.starts_with(kIdsVersion) ? peer::unpack<IdHistory>(value.substr(1)) : std::nullopt;
     if (!parts_.table->find(id)) {
       parts_.ledger->remove(std::string(key));

@@ -74,8 +74,8 @@ CursorFingerprint window_at(port::File& file, uint64_t end) {
 Result<> LostFiles::load(Selection selection) {
   selection_ = std::move(selection);
   started_ns_ = changed_ns_ = in_file_time(parts_.loop.wall_now());
-  PH_ASSIGN(auto changed, parts_.store.get(std::string(kTailedKey) + parts_.options.part.suffix));
-  if (!changed && !parts_.options.part.suffix.empty()) {  // its files were those of the first agent
+  PH_ASSIGN(auto changed, parts_.store.get(std::string(kTailedKey) + parts_.options.run.part.suffix));
+  if (!changed && !parts_.options.run.part.suffix.empty()) {  // its files were those of the first agent
     PH_ASSIGN(changed, parts_.store.get(kTailedKey));
   }
   if (changed && changed->size() == sizeof(int64_t)) changed_ns_ = load_fixed<int64_t>(changed->data());
@@ -119,7 +119,7 @@ int64_t LostFiles::store_time() {
   std::string time;
   const int64_t now = std::max(in_file_time(parts_.loop.wall_now()), newest_archive_ns_);
   put_fixed<int64_t>(time, now);
-  parts_.ledger->put(std::string(kTailedKey) + parts_.options.part.suffix, std::move(time));
+  parts_.ledger->put(std::string(kTailedKey) + parts_.options.run.part.suffix, std::move(time));
   return now;
 }
 

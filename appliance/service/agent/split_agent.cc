@@ -186,8 +186,8 @@ AgentOptions part_options(AgentOptions options, const std::vector<DirectoryGroup
   options.dir = groups[index].dir;
   const auto trees = std::exchange(options.directories, {});
   for (const size_t tree : groups[index].trees) options.directories.push_back(trees[tree]);
-  options.part.suffix = part_suffix(index);
-  options.part.owns = [groups, index](std::string_view directory) {
+  options.run.part.suffix = part_suffix(index);
+  options.run.part.owns = [groups, index](std::string_view directory) {
     const auto owner = std::ranges::find_if(groups, [&](const auto& group) { return group.contains(directory); });
     return std::cmp_equal(index, owner == groups.end() ? 0 : owner - groups.begin());
   };
@@ -198,7 +198,7 @@ AgentOptions part_options(AgentOptions options, const std::vector<DirectoryGroup
 Result<AgentPart> open_part(AgentOptions options, const DirectoryGroup& group, const AgentPorts& ports) {
   for (RouteOptions& route : options.routes)
     for (TargetOptions& target : route.targets)
-      target.book = ports.book_of(route.name + options.part.suffix, target.name);
+      target.book = ports.book_of(route.name + options.run.part.suffix, target.name);
   AgentPart out;
   if (group.shares.empty()) {
     PH_ASSIGN(out.agent, Agent::open(std::move(options), ports.loop, ports.disk, ports.files, ports.make_watcher,
@@ -207,14 +207,14 @@ Result<AgentPart> open_part(AgentOptions options, const DirectoryGroup& group, c
   }
   // If other files wait behind those of a share that hangs, its calls must fail.
   const bool alone = group.shares.size() == 1 && !group.has_local_files;
-  port::Strand& strand =
-      ports.shares->strand("agent" + options.part.suffix, alone ? port::Patience::endless : port::Patience::limited);
-  options.part.has_share = true;
+  port::Strand& strand = ports.shares->strand("agent" + options.run.part.suffix,
+                                              alone ? port::Patience::endless : port::Patience::limited);
+  options.run.part.has_share = true;
   if (!options.dir.empty() && !ports.shares->locate(options.dir).share.empty())
-    options.part.lock = [lock = ports.lock_on_share, &strand, dir = options.dir] {
+    options.run.part.lock = [lock = ports.lock_on_share, &strand, dir = options.dir] {
       return lock(strand, dir, "agent.dir");
     };
-  options.part.source_disk = &strand.own_disk();
+  options.run.part.source_disk = &strand.own_disk();
   const auto make_watcher = [&strand](port::WatchFn watch) { return strand.make_watcher(std::move(watch)); };
   PH_ASSIGN(out.agent, Agent::open(std::move(options), strand, strand.node_disk(), strand.files(), make_watcher,
                                    ports.store, ports.dead_letters, ports.node));
@@ -245,7 +245,7 @@ Result<std::unique_ptr<Agent>> open_split_agent(const AgentOptions& options, con
   std::vector<AgentPart> parts;
   for (size_t i = 0; i < groups.size(); ++i) {
     AgentOptions own = part_options(options, groups, i);
-    own.part.running = running;
+    own.run.part.running = running;
     PH_ASSIGN(parts.emplace_back(), open_part(std::move(own), groups[i], ports));
   }
   if (parts.size() == 1 && !parts.front().strand) return std::move(parts.front().agent);

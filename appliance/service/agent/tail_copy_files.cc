@@ -91,7 +91,7 @@ Result<std::map<StreamId, TailCopy>> TailCopyFiles::load() {
     StreamId generation;
     uint64_t first = 0;
     if (name.size() != 2 * kNameDigits + 1 || !parse_name_number(name.substr(0, kNameDigits), generation.value) ||
-        !parse_name_number(name.substr(kNameDigits + 1), first) || parts_.of_other_parts.contains(generation))
+        !parse_name_number(name.substr(kNameDigits + 1), first) || parts_.last_run.of_other_parts.contains(generation))
       continue;
     PH_ASSIGN(const auto stat, files_.stat(path(generation, first)));
     if (!stat) continue;

@@ -57,6 +57,7 @@ struct Group {
 
 /// Appended, but in no group yet.
 struct Pending {
+  std::vector<Category*> categories;
   uint64_t events = 0;
   uint64_t bytes = 0;
 };
@@ -152,7 +153,6 @@ class SinkImpl final : public FilesSink {
   SinkTotals totals_;
   RotationTimes rotations_;
   Watchers<const event::Block&> watchers_;
-  std::vector<Category*> queued_;
   Pending pending_;
   std::deque<Group> groups_;  // begun, not finished: one being written, and perhaps one that fails with it
   WriterReport written_;
@@ -324,7 +324,7 @@ uint64_t SinkImpl::unwritten_bytes() const {
 void SinkImpl::queue(Category& c) {
   if (c.queued) return;
   c.queued = true;
-  queued_.push_back(&c);
+  pending_.categories.push_back(&c);
 }
 
 // --- groups
@@ -338,7 +338,7 @@ void SinkImpl::begin(port::WriteBatch&) {
   directory_.store();
   group.events = std::exchange(pending_.events, 0);
   group.bytes = std::exchange(pending_.bytes, 0);
-  group.categories.swap(queued_);
+  group.categories.swap(pending_.categories);
   for (Category* c : group.categories) {
     c->queued = false;
     group.category_bytes.push_back(std::exchange(c->pending_bytes, 0));
@@ -492,7 +492,7 @@ void SinkImpl::check_displaced() {
 }
 
 void SinkImpl::recover_some() {
-  if (queued_.size() >= kRecoveredPerGroup) return;
+  if (pending_.categories.size() >= kRecoveredPerGroup) return;
   const std::vector<Category*> some = categories_.take_unrecovered(kRecoveredPerGroup);
   for (Category* c : some)
     if (!c->chunks.recovered) queue(*c);
