@@ -32,7 +32,8 @@ constexpr size_t kGroupWaitingMax =
 Retirement::Retirement(Parts& parts) : parts_(parts), timer_(parts.loop.make_timer()) {}
 
 void Retirement::start() {
-  if (!parts_.options.tails()) make_hidden_directory();  // else when it is needed: the place may not even be writable
+  // Otherwise it is made when it is needed: the place may not even be writable.
+  if (!parts_.options.tails() && !parts_.options.dir.empty()) make_hidden_directory();
   arm();
 }
 
