@@ -42,7 +42,7 @@ def gateway(request, tmp_path_factory):
     resource.setrlimit(resource.RLIMIT_NOFILE, (min(hard, max(soft, 4096)), hard))
     net = Net(binary(), tmp_path_factory.mktemp("transports"), random.Random())
     node = gateway_of_each_kind(net, binary(), net.folder, {
-        "workers": 2, "connect_timeout": f"{getattr(request, 'param', WAIT)}s"})
+        "workers": 2, "subscriptions_max": SUBSCRIPTIONS, "connect_timeout": f"{getattr(request, 'param', WAIT)}s"})
     yield node
     print(node.log(whole=True)[-2500:])
     try:

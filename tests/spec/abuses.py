@@ -6,7 +6,7 @@ from harness import wire
 from harness.client import Closed, short_time
 from statement import both, v5
 
-BROKER = {"workers": 1, "connect_timeout": f"{5 * short_time()}s", "retained_max": 200}
+BROKER = {"workers": 1, "connect_timeout": f"{5 * short_time()}s", "retained_max": 200, "subscriptions_max": 1000}
 MIB = 1024 * 1024
 
 

@@ -222,6 +222,6 @@ def test_no_problem_information_where_none_is_wanted(broker):
     c.send(wire.publish(5, broker.name(), "x", 1, 9))
     p = c.expect("puback", id=9)
     assert not hasattr(p, "props") or ("reason_string" not in p.props.all and not p.props.user)
-    c.send(wire.subscribe(5, ["a", "/".join("a" * 129)], 3))
+    c.send(wire.subscribe(5, ["a", "/".join("a" * 257)], 3))
     p = c.expect("suback", id=3)
     assert "reason_string" not in p.props.all and not p.props.user

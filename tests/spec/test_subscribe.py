@@ -264,13 +264,13 @@ def test_longest_topic(broker, v):
 
 @pytest.mark.parametrize("v", [4, 5])
 def test_levels_are_bounded(broker, v):
-    most = "/".join("a" * 128)
+    most = "/".join("a" * 256)
     s = broker.connect(v)
-    s.subscribe([most, "/".join(["+"] * 128)], 1)
+    s.subscribe([most, "/".join(["+"] * 256)], 1)
     broker.connect(v).publish(most, "x", 1)
     s.message(most)
     s.nothing()
-    deep = "/".join("a" * 129)
+    deep = "/".join("a" * 257)
     assert s.subscribe([("ok", 0), (deep, 0)]) == [0, 0x8F if v == 5 else 0x80]
     broker.connect(v).send(wire.publish(v, deep)).closed(0x90)
     broker.open(v).send(wire.connect(v, "x", will={"topic": deep})).refused(0x90)

@@ -109,7 +109,8 @@ const Table<Broker>& broker_table() {
           integer<Broker, uint32_t>("client_id_max", &Broker::client_id_max, 23, 65'535,
                                     "Maximum length of a client id, in bytes."),
           integer<Broker, uint32_t>("awaiting_rel_max", &Broker::awaiting_rel_max, 1, 65'535,
-                                    "Maximum number of QoS 2 messages of a client that await PUBREL."),
+                                    "The Receive Maximum: with more unacknowledged messages, a client is slowed down. "
+                                    "An MQTT 5 client with more that await PUBREL is disconnected."),
           duration<Broker, std::optional<Duration>>(
               "session_expiry", &Broker::session_expiry, 0s, 3650 * kDay,
               "Time after which the session of a disconnected client of version 3 is deleted. Downtime of the broker "
