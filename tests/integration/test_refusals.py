@@ -56,7 +56,7 @@ def test_without_a_chosen_limit_each_acknowledged_retained_message_is_kept(net, 
     assert node.status()["mqtt"]["retained"] == 3 and not node.status()["drops"]  # once
 
 
-def test_a_client_beyond_the_receive_maximum_gets_the_acknowledgements_of_its_stored_messages(net):
+def test_a_client_beyond_the_receive_maximum_is_slowed_down_and_loses_nothing(net):
     node = net.node("one", listener=True).start()
     away = Session(node.mqtt_port, "away")
     away.subscribe("t", 1)
@@ -64,10 +64,10 @@ def test_a_client_beyond_the_receive_maximum_gets_the_acknowledgements_of_its_st
     client = Session(node.mqtt_port, "meter", clean=True, v=5)
     most = client.connack.props.get("receive_maximum")
     client.socket.sendall(b"".join(wire.publish(5, "t", str(n), 1, n) for n in range(1, 2 * most)))
-    for n in range(1, most + 1):
-        client.expect("puback", id=n)
-    client.closed(0x93)
-    assert drain(Session(node.mqtt_port, "away"), most) == list(range(1, most + 1))
+    for n in range(1, 2 * most):
+        client.expect("puback", id=n, reason=0)
+    client.nothing()
+    assert drain(Session(node.mqtt_port, "away"), 2 * most - 1) == list(range(1, 2 * most))
 
 
 @pytest.mark.parametrize("topic, size", [("$delayed/5/t", 1), ("t/a", 2000), ("t/denied", 1)],

@@ -240,7 +240,6 @@ def test_auth_without_a_method(broker):
     ([("session_expiry", 1), ("session_expiry", 1)], 0x82),
     ([("request_problem_information", 2)], 0x82),
     ([("request_response_information", 2)], 0x82),
-    ([("authentication_data", b"x")], 0x82),
     ([("topic_alias", 1)], 0x82),
     ([("will_delay", 1)], 0x82),
     ([("server_keep_alive", 1)], 0x82),

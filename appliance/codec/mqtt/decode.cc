@@ -22,14 +22,15 @@ const Failure kProtocolError{ReasonCode::protocol_error};
     }                                                                    \
   } while (false)
 
-/// Checks bits 3-0 of byte 0 (table 2-2). Version 3.1 sends SUBSCRIBE, UNSUBSCRIBE and PUBREL with QoS 1, repeats them
-/// with DUP, and leaves the bits that a packet does not use undefined.
+/// Checks bits 3-0 of byte 0 (table 2-2). Version 3.1 sends SUBSCRIBE and UNSUBSCRIBE with QoS 1, repeats them with
+/// DUP, and leaves the bits that a packet does not use undefined.
 bool flags_valid(const Frame& frame, Version version) {
   constexpr uint8_t kQos = 6;
   switch (frame.type) {
     case PacketType::publish:
       return true;  // decode_publish() checks them
     case PacketType::pubrel:
+      return version == Version::v31 || frame.flags == 2;  // some clients of 3.1 send it with QoS 0
     case PacketType::subscribe:
     case PacketType::unsubscribe:
       return version == Version::v31 ? (frame.flags & kQos) == 2 : frame.flags == 2;
@@ -39,12 +40,11 @@ bool flags_valid(const Frame& frame, Version version) {
 }
 
 /// Fills the result in place: a copy right after the stores of single bytes would stall the processor.
-std::expected<Framed, ReasonCode> whole_frame(uint8_t first, bool shortest, ByteView body, size_t size) {
+std::expected<Framed, ReasonCode> whole_frame(uint8_t first, ByteView body, size_t size) {
   std::expected<Framed, ReasonCode> result;
   Frame& frame = result->frame.emplace();
   frame.type = static_cast<PacketType>(first >> 4);
   frame.flags = first & 15;
-  frame.shortest = shortest;
   frame.body = body;
   frame.size = size;
   return result;
@@ -78,7 +78,7 @@ std::expected<Connect, ReasonCode> decode_connect(const Frame& frame) {
   if (!cursor.ok()) return kMalformed;
   auto version = version_of(protocol);
   if (!version) return std::unexpected(version.error());
-  if (!flags_valid(frame, *version) || (*version == Version::v5 && !frame.shortest)) return kMalformed;
+  if (!flags_valid(frame, *version)) return kMalformed;
 
   Connect out;
   out.version = *version;
@@ -92,7 +92,7 @@ std::expected<Connect, ReasonCode> decode_connect(const Frame& frame) {
   const auto will_qos = static_cast<uint8_t>(flags >> 3 & 3);
   if ((flags & 1) && *version != Version::v31) return kMalformed;                   // [MQTT-3.1.2-3]
   if (will_qos == 3) return kMalformed;                                             // [MQTT-3.1.2-12]
-  if (!has_will && (flags & 0x38)) return kMalformed;                               // [MQTT-3.1.2-11, 13]
+  if (!has_will && (flags & 0x38) && *version != Version::v31) return kMalformed;   // [MQTT-3.1.2-11, 13]
   if (has_password && !has_username && *version != Version::v5) return kMalformed;  // 3.1.1 [MQTT-3.1.2-22]
   out.clean_start = flags & 0x02;
   PH_PROPERTIES(cursor, PacketType::connect, *version, out.properties);
@@ -228,7 +228,6 @@ std::expected<Reasoned, ReasonCode> decode_reasoned(const Frame& frame, Version 
 }
 
 std::expected<void, ReasonCode> read_publish(const Frame& frame, Version version, Publish& out) {
-  if (version == Version::v5 && !frame.shortest) return kMalformed;
   Cursor cursor(frame.body);
   out.qos = frame.flags >> 1 & 3;
   out.retain = frame.flags & 1;
@@ -267,11 +266,10 @@ std::expected<void, ReasonCode> read_publish(const Frame& frame, Version version
     length |= static_cast<size_t>(byte & 0x7F) << (7 * (used - 1));
     if (!(byte & 0x80)) break;
   }
-  const bool shortest = used == 1 || bytes[used] != 0;
   const size_t head = used + 1;
   if (head + length > packet_max) return std::unexpected(ReasonCode::packet_too_large);
   if (bytes.size() < head + length) return Framed{.wanted = head + length};
-  return whole_frame(first, shortest, bytes.substr(head, length), head + length);
+  return whole_frame(first, bytes.substr(head, length), head + length);
 }
 
 std::optional<uint8_t> claimed_level(const Frame& connect) {
@@ -289,14 +287,14 @@ std::optional<uint8_t> claimed_level(const Frame& connect) {
 }
 
 std::optional<uint16_t> decode_short_ack(const Frame& frame) {
-  if (frame.body.size() != 2 || !frame.shortest || !flags_valid(frame, Version::v5)) return std::nullopt;
+  if (frame.body.size() != 2 || !flags_valid(frame, Version::v5)) return std::nullopt;
   const auto id = static_cast<uint16_t>(static_cast<uint8_t>(frame.body[0]) << 8 | static_cast<uint8_t>(frame.body[1]));
   if (id == 0) return std::nullopt;
   return id;
 }
 
 std::expected<Ack, ReasonCode> decode_ack(const Frame& frame, Version version) {
-  if (!flags_valid(frame, version) || (version == Version::v5 && !frame.shortest)) return kMalformed;
+  if (!flags_valid(frame, version)) return kMalformed;
   Cursor cursor(frame.body);
   Ack out;
   out.type = frame.type;
@@ -327,7 +325,7 @@ std::expected<Packet, ReasonCode> decode(const Frame& frame, Version version) {
     default:
       break;
   }
-  if (!flags_valid(frame, version) || (version == Version::v5 && !frame.shortest)) return kMalformed;
+  if (!flags_valid(frame, version)) return kMalformed;
   switch (frame.type) {
     case PacketType::connack:
       return decode_connack(frame, version);

@@ -134,8 +134,7 @@ std::optional<PartialFrame> partial_frame(ByteView bytes) {
     remaining |= size_t{byte & 0x7Fu} << (7 * (i - 1));
     if ((byte & 0x80) != 0) continue;
     const ByteView body = bytes.substr(i + 1, remaining);
-    const Frame frame{static_cast<PacketType>(first >> 4), static_cast<uint8_t>(first & 15), true, body,
-                      i + 1 + remaining};
+    const Frame frame{static_cast<PacketType>(first >> 4), static_cast<uint8_t>(first & 15), body, i + 1 + remaining};
     return PartialFrame{frame, remaining - body.size()};
   }
   return std::nullopt;

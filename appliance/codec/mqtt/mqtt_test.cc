@@ -104,8 +104,8 @@ TEST(MqttFrame, remaining_length_has_at_most_four_bytes) {
   EXPECT_EQ(next_frame(from_hex("00"), 100).error(), ReasonCode::malformed_packet) << "packet type 0 is reserved";
 }
 
-TEST(MqttFrame, longer_than_needed_is_malformed_in_version_5_only) {
-  EXPECT_EQ(error_of("c0 80 00", Version::v5), ReasonCode::malformed_packet);
+TEST(MqttFrame, a_remaining_length_may_be_longer_than_needed) {
+  EXPECT_EQ(error_of("c0 80 00", Version::v5), ReasonCode::success);
   EXPECT_EQ(error_of("c0 80 00", Version::v311), ReasonCode::success);
 }
 

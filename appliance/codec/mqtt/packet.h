@@ -120,7 +120,6 @@ using Packet = std::variant<Connect, Connack, Publish, Ack, Subscribe, Suback, U
 struct Frame {
   PacketType type{};
   uint8_t flags = 0;
-  bool shortest = true;  // remaining length in its shortest form; version 5 requires it [MQTT-1.5.5-1]
   ByteView body;
   size_t size = 0;  // of the whole packet
 };

@@ -251,7 +251,9 @@ namespace {
     }
     if (repeats) return std::unexpected(ReasonCode::protocol_error);
   }
-  if (out.authentication_data && !out.authentication_method) return std::unexpected(ReasonCode::protocol_error);
+  // Some clients always send the data in CONNECT. Without a method, nothing reads it.
+  if (out.authentication_data && !out.authentication_method && packet != PacketType::connect)
+    return std::unexpected(ReasonCode::protocol_error);
   return out;
 }
 

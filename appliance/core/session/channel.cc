@@ -393,13 +393,8 @@ ReasonCode Channel::on_publish(mqtt::Publish& publish) {
   counters_.messages_in.add();
   counters_.messages_in_of(publish.qos).add();
   if (is_error(refusal_) && publish.qos > 0) return ReasonCode::success;  // the client repeats it after the refused one
-  if (version_ == Version::v5) {
+  if (version_ == Version::v5)
     if (ReasonCode bad = resolve_alias(publish); is_error(bad)) return bad;
-    // Clients send no subscription identifier [MQTT-3.3.4-6].
-    bool identified = false;
-    mqtt::for_each_subscription_id(publish.properties.raw, [&](uint32_t) { identified = true; });
-    if (identified) return ReasonCode::protocol_error;
-  }
   if (mqtt::topic_levels(publish.topic) > limits_.topic_levels_max) {
     counters_.limit_topic_levels.add();
     return ReasonCode::topic_name_invalid;
@@ -413,6 +408,7 @@ ReasonCode Channel::on_publish(mqtt::Publish& publish) {
   if (publish.retain && !limits_.retain_available) return ReasonCode::retain_not_supported;  // [MQTT-3.2.2-14]
   if (format_broken(publish.properties, publish.payload)) {
     if (publish.qos == 0) return ReasonCode::payload_format_invalid;
+    host_.on_bad_packet({ReasonCode::payload_format_invalid, {.type = PacketType::publish}});
     push_ack({publish.packet_id, publish.qos, true, ReasonCode::payload_format_invalid});
     return ReasonCode::success;
   }
@@ -421,23 +417,19 @@ ReasonCode Channel::on_publish(mqtt::Publish& publish) {
     return ReasonCode::success;
   }
   const Session::Arrival arrival = session_->arrival(publish.packet_id, publish.qos, publish.dup);
-  if (arrival == Session::Arrival::received) {
-    push_ack({publish.packet_id, publish.qos, true, ReasonCode::success});
+  if (arrival != Session::Arrival::fresh || (publish.dup && publish.qos == 1))
+    for (size_t i = 0; i < acks_.size(); ++i)
+      if (acks_[i].packet_id == publish.packet_id && acks_[i].qos == publish.qos) return ReasonCode::success;
+  if (arrival != Session::Arrival::fresh) {
+    push_ack({publish.packet_id, publish.qos, arrival == Session::Arrival::received, ReasonCode::success});
     return ReasonCode::success;
   }
-  if (version_ == Version::v5 && unacknowledged() >= limits_.awaiting_rel_max) {  // [MQTT-3.3.4-7]
+  // A client that waits for this broker is slowed down (push_ack()). But PUBREL follows all packets that the client has
+  // sent already, so a pause would not bring it. Version 3.x has no receive maximum [MQTT-3.3.4-7].
+  const size_t unreleased_max = version_ == Version::v5 ? limits_.awaiting_rel_max : limits::kAwaitingReleaseV3Max;
+  if (session_->awaiting_release() >= unreleased_max) {
     counters_.limit_receive_maximum.add();
     return ReasonCode::receive_maximum_exceeded;
-  }
-  // Version 3.x has no receive maximum, and PUBREL follows all packets that the client has sent already, so waiting
-  // would not help.
-  if (session_->awaiting_release() >= limits::kAwaitingReleaseV3Max) {
-    counters_.limit_receive_maximum.add();
-    return ReasonCode::receive_maximum_exceeded;
-  }
-  if (arrival == Session::Arrival::taking) {
-    push_ack({publish.packet_id, publish.qos, false, ReasonCode::success});
-    return ReasonCode::success;
   }
   const auto reason = host_.on_publish(publish);
   if (state_ != State::open) return ReasonCode::success;
@@ -447,20 +439,15 @@ ReasonCode Channel::on_publish(mqtt::Publish& publish) {
   return ReasonCode::success;
 }
 
-/// QoS 1 and 2 messages of the client that are not acknowledged to the end.
-size_t Channel::unacknowledged() const {
-  return acks_counted_ + session_->awaiting_release();
-}
-
 void Channel::answer(uint16_t packet_id, uint8_t qos, ReasonCode reason) {
   if (state_ != State::open) return;
   for (size_t i = 0; i < acks_.size(); ++i) {
     PendingAck& ack = acks_[i];
     if (ack.ready || ack.packet_id != packet_id || ack.qos != qos) continue;
     ack.ready = true;
-    if (!ack.counted()) --acks_counted_;
     ack.reason = reason;
     if (is_error(reason) && version_ != Version::v5 && !is_error(refusal_)) refusal_ = reason;
+    break;  // a device that always uses one packet id has further messages with it, which are not stored yet
   }
   flush_acks();
 }
@@ -483,24 +470,21 @@ void Channel::send_ack(PacketType type, uint16_t packet_id, ReasonCode reason) {
 
 void Channel::push_ack(PendingAck ack) {
   if (ack.ready && is_error(ack.reason) && version_ != Version::v5) {
-    if (ack.reason == ReasonCode::topic_name_invalid) host_.on_bad_packet({ack.reason, {.type = PacketType::publish}});
     refusal_ = ack.reason;
     return flush_acks();
   }
   if (ack.ready && acks_.empty())
     return send_ack(ack.qos == 1 ? PacketType::puback : PacketType::pubrec, ack.packet_id, ack.reason);
   acks_.push_back(ack);
-  if (ack.counted()) ++acks_counted_;
   if (acks_.size() == 1 || ack.ready) flush_acks();
-  // Version 3.x has no receive maximum: reading pauses instead.
-  if (version_ != Version::v5 && acks_.size() >= limits_.awaiting_rel_max) set_pause(kPauseAcks, true);
+  // Version 3.x has no receive maximum, and many clients of version 5 ignore it. One that obeys it is never paused.
+  if (acks_.size() >= limits_.awaiting_rel_max + (version_ == Version::v5 ? 1U : 0U)) set_pause(kPauseAcks, true);
 }
 
 void Channel::flush_acks() {
   while (!acks_.empty() && acks_.front().ready) {
     const PendingAck ack = acks_.front();
     acks_.pop_front();
-    if (ack.counted()) --acks_counted_;
     if (version_ == Version::v5 || !is_error(ack.reason))
       send_ack(ack.qos == 1 ? PacketType::puback : PacketType::pubrec, ack.packet_id, ack.reason);
   }
@@ -551,6 +535,7 @@ ReasonCode Channel::on_other(const mqtt::Frame& frame) {
 
 ReasonCode Channel::on_disconnect(const mqtt::Disconnect& disconnect) {
   ChannelEnd end;
+  end.by = ChannelEnd::By::client;
   end.publish_will = disconnect.reason != ReasonCode::success;  // [MQTT-3.14.4-3]
   end.reason = disconnect.reason;
   end.session_expiry = disconnect.properties.session_expiry;
@@ -601,6 +586,7 @@ void Channel::kick(ReasonCode reason, ByteView server_reference) {
 
 void Channel::lost() {
   ChannelEnd end;
+  end.by = ChannelEnd::By::network;
   end.reason = ReasonCode::unspecified_error;
   finish(end);
 }
@@ -620,11 +606,12 @@ Instant Channel::deadline() const {
 
 void Channel::tick(Instant now) {
   if (now < deadline()) return;
+  if (state_ == State::open && paused_) {  // while paused, nothing is read, so the client may be alive
+    last_input_ = now;
+    return;
+  }
+  host_.on_timeout();
   if (state_ == State::open) {
-    if (paused_) {  // while paused, nothing is read, so the client may be alive
-      last_input_ = now;
-      return;
-    }
     counters_.keep_alive_timeouts.add();
     return kick(ReasonCode::keep_alive_timeout);
   }

@@ -10,6 +10,9 @@
 // of their PUBLISHes [MQTT-4.6.0-2, MQTT-4.6.0-3], although the answers may come in another order: each waits in acks_
 // for those before it. A Channel stays on the worker of its connection. It has a session between accept() and on_end().
 //
+// Some devices repeat their unacknowledged messages each second. A copy of a message in acks_ is ignored, because that
+// acknowledgement answers both; a second one could arrive when the client uses the packet id for its next message.
+//
 // Version 3.x has no negative acknowledgement, so a refusal closes the connection, and the client sends all its
 // unacknowledged messages again. Those that are stored would then arrive twice. So after a refusal the channel takes
 // no further message with QoS 1 or 2, and closes only when it has acknowledged all that were stored.
@@ -34,13 +37,15 @@ struct ChannelLimits : ConnectionLimits {
 
 /// The end of a connection, for its session.
 struct ChannelEnd {
-  bool publish_will = true;                // false after a normal DISCONNECT
-  std::optional<uint32_t> session_expiry;  // new value from DISCONNECT
+  enum class By : uint8_t { broker, client, network };  // the client: with DISCONNECT
+  By by = By::broker;
+  bool publish_will = true;                  // false after a normal DISCONNECT
+  std::optional<uint32_t> session_expiry{};  // new value from DISCONNECT
   ReasonCode reason = ReasonCode::success;
   bool after_refusal = false;  // of version 3.x: the last acknowledgements have to reach the client
 };
 
-/// A packet that ends its connection, because it is malformed, breaks the protocol or exceeds a limit.
+/// A packet that is refused, because it is malformed, breaks the protocol or exceeds a limit.
 struct BadPacket {
   ReasonCode reason = ReasonCode::malformed_packet;
   mqtt::Frame frame;          // its body may be incomplete; type and size are 0 if unknown
@@ -69,8 +74,10 @@ class ChannelHost : public Output {
   virtual void on_auth(const mqtt::Auth& auth) { (void)auth; }
   /// A QoS 2 message was released. True: PUBCOMP has to wait, Channel::pubcomp() sends it.
   virtual bool delays_pubcomp(uint16_t packet_id, ReasonCode reason) = 0;
-  /// Is called before the connection is closed for this packet, in any state. Views are valid during the call.
+  /// Is called in any state, before the packet is refused or ends the connection. Views are valid during the call.
   virtual void on_bad_packet(const BadPacket& /*packet*/) {}
+  /// Is called before the connection is closed at Channel::deadline().
+  virtual void on_timeout() {}
   /// The last call about the session: detach it. Made once for each accept(), never without.
   virtual void on_end(const ChannelEnd& end) = 0;
   /// Between packets: true, and others have waited long enough. Nothing is taken any more until
@@ -146,6 +153,7 @@ class Channel {  // Large class: one protocol state machine
   Version version() const { return version_; }
   bool open() const { return state_ == State::open; }
   bool opening() const { return state_ == State::opening; }
+  bool closed() const { return state_ == State::closed; }
   /// Returns the keep-alive in seconds; 0: none.
   uint16_t keep_alive() const { return keep_alive_; }
 
@@ -166,8 +174,6 @@ class Channel {  // Large class: one protocol state machine
     uint8_t qos = 0;
     bool ready = false;
     ReasonCode reason = ReasonCode::success;
-    /// QoS 2 that the session has is counted there, a repeat of it not at all.
-    bool counted() const { return qos == 1 || !ready; }
   };
 
   Consumed take_packets(ByteView bytes, Instant now);
@@ -194,7 +200,6 @@ class Channel {  // Large class: one protocol state machine
   void finish(const ChannelEnd& end);
   void set_pause(Pause why, bool on);
   void resume(Pause why, Instant now);
-  size_t unacknowledged() const;
   /// False if the client has no room for it: then it is not sent [MQTT-3.1.2-24], and an open connection ends.
   template <class P>
   bool send(const P& packet);
@@ -227,7 +232,6 @@ class Channel {  // Large class: one protocol state machine
   std::vector<std::string> aliases_;
   size_t alias_bytes_ = 0;
   Ring<PendingAck> acks_;
-  size_t acks_counted_ = 0;  // of acks_, those that unacknowledged() has to add to the session's awaiting_release()
 };
 
 }  // namespace ph::session
