@@ -141,10 +141,8 @@ void remember(std::string_view level, std::string_view event, std::string_view f
   all.lines.push_back(std::move(line));
 }
 
-void write_line(LogLevel level, std::string_view head, std::string_view event, LogFields fields) {
-  if (!log_enabled(level)) return;
-  int suppressed = 0;
-  if (!admit(event, suppressed)) return;
+void emit(LogLevel level, std::string_view head, std::string_view event, std::span<const LogField> fields,
+          int suppressed) {
   const std::string_view level_name = head.substr(kPrioritySize, head.size() - kPrioritySize - 1);
   if (!for_journald.load(std::memory_order_relaxed)) head.remove_prefix(kPrioritySize);
   std::string line(head);
@@ -158,6 +156,11 @@ void write_line(LogLevel level, std::string_view head, std::string_view event, L
   if (suppressed) line += " suppressed=" + std::to_string(suppressed);
   remember(level_name, event, std::string_view(line).substr(std::min(line.size(), head.size() + event.size() + 1)));
   logger().log(to_spdlog(level), "{}", line);
+}
+
+void write_line(LogLevel level, std::string_view head, std::string_view event, LogFields fields) {
+  int suppressed = 0;
+  if (log_enabled(level) && admit(event, suppressed)) emit(level, head, event, fields, suppressed);
 }
 
 }  // namespace
@@ -193,6 +196,10 @@ bool log_enabled(LogLevel level) {
 
 void log_write(LogLevel level, std::string_view event, LogFields fields) {
   write_line(level, head_of(level), event, fields);
+}
+
+void log_write_unlimited(LogLevel level, std::string_view event, std::span<const LogField> fields) {
+  if (log_enabled(level)) emit(level, head_of(level), event, fields, 0);
 }
 
 void log_critical(std::string_view event, LogFields fields) {

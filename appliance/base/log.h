@@ -8,6 +8,7 @@
 
 #include <concepts>
 #include <initializer_list>
+#include <span>
 #include <string>
 #include <string_view>
 
@@ -36,6 +37,8 @@ std::string log_lines(std::string_view text, bool journald);
 void log_set_level(LogLevel level);
 bool log_enabled(LogLevel level);
 void log_write(LogLevel level, std::string_view event, LogFields fields);
+/// Like log_write(), for a caller that limits the rate itself.
+void log_write_unlimited(LogLevel level, std::string_view event, std::span<const LogField> fields);
 
 /// Like log_error(), but with the priority "critical".
 void log_critical(std::string_view event, LogFields fields);

@@ -4,9 +4,11 @@
 #include <map>
 
 #include "base/counted.h"
+#include "base/printable.h"
 #include "base/release_features.h"
 #include "service/admin/access_api.h"
 #include "service/admin/text_table.h"
+#include "service/broker/client_log.h"
 #include "service/tally/path_audit.h"
 #include "store/chunk/retention.h"
 
@@ -18,7 +20,7 @@ constexpr Duration kStalledAfter = 1min;
 constexpr Duration kPausedAfter = 10s;  // if the cause is known
 constexpr Duration kShareHangsAfter = 5s;
 constexpr Duration kClockPatience = 5min;
-constexpr Duration kCommandDeniedFor = 1h;  // after the last refusal
+constexpr Duration kDeniedFor = 1h;  // after the last refusal
 
 void add(std::vector<admin::Alarm>& to, std::string_view code, std::string about, std::string text,
          uint64_t count = 1) {
@@ -63,6 +65,14 @@ void add_refusals(std::vector<admin::Alarm>& to, const session::Counters& broker
   refused("sessions", broker.limit_disk_full.get(), "the disk, or the spool for another node, was full");
   refused("memory", broker.limit_memory.get(), "the broker was short of memory");
   refused("delayed", broker.limit_delayed.get(), "too many delayed messages were waiting");
+}
+
+/// MQTT 3 has no negative acknowledgement, so only the operator can learn that a device publishes in vain.
+void add_denials(std::vector<admin::Alarm>& to, const broker::ClientLog::Dropped& dropped, Instant now) {
+  if (dropped.count == 0 || now - dropped.at > kDeniedFor) return;
+  add(to, "mqtt_publish_denied", "mqtt",
+      "access rules have dropped " + counted(dropped.count, "message") + " of MQTT 3 clients, lately of " +
+          printable(dropped.client_id) + " at " + dropped.address + " to " + printable(dropped.topic));
 }
 
 /// A default limit refuses newcomers where the user's own limit would delete messages. It does not end by itself.
@@ -326,7 +336,7 @@ void AlarmRules::add_command_alarm(std::vector<admin::Alarm>& to) {
   const uint64_t denied = assembly_.broker() ? assembly_.broker()->broker().stats().commands_denied.get() : 0;
   if (denied != commands_denied_seen_) command_denied_at_ = loop_.now();
   commands_denied_seen_ = denied;
-  if (denied == 0 || loop_.now() - command_denied_at_ > kCommandDeniedFor) return;
+  if (denied == 0 || loop_.now() - command_denied_at_ > kDeniedFor) return;
   add(to, "commands_denied", "mqtt",
       "gateways did not get " + counted(denied, "message") +
           " of other peers, which have no receiver.peer.send_commands for the topic; command_denied in the log names "
@@ -339,6 +349,7 @@ void AlarmRules::add_broker_alarms(const MachineFacts& facts, std::vector<admin:
   const session::Counters counted_so_far = assembly_.broker()->broker().stats();
   add_refusals(to, counted_so_far, assembly_.events().tap()->counters());
   add_default_limits(to, counted_so_far, assembly_.settings()->broker);
+  add_denials(to, assembly_.broker()->broker().client_log().dropped(), loop_.now());
   if (facts.rebalancer && facts.rebalancer->is_donor() && facts.rebalancer->order()->evacuation)
     add(to, "node_evacuating", "mqtt", "the node sends its clients to other nodes until posthouse rebalance stop");
   if (const auto imbalance = facts.rebalancer ? facts.rebalancer->imbalance() : std::nullopt)

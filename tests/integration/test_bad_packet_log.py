@@ -49,7 +49,7 @@ def test_a_bad_packet_names_its_client_and_cause(node, v, transport):
         "large": (wire.packet(wire.PUBLISH, 0, b"", TOO_LARGE), "publish", "packet_too_large", "broker.packet_max"),
         "qos3": (wire.publish(v, "t", "hush", qos=3), "publish", "malformed_packet", "decoded"),
         "wildcard": (wire.publish(v, "a/#", "hush"), "publish", "topic_name_invalid", "wildcard"),
-        "deep": (wire.publish(v, "a/" * 200), "publish", "topic_name_invalid", "broker.topic_levels_max"),
+        "deep": (wire.publish(v, "a/" * 300), "publish", "topic_name_invalid", "broker.topic_levels_max"),
         "short": (wire.packet(wire.SUBSCRIBE, 2, b"\0"), "subscribe", "malformed_packet", "decoded"),
         "twice": (wire.connect(v, "another"), "connect", "protocol_error", "rule"),
         "length": (b"\x30\xff\xff\xff\xff\x01", "unknown", "malformed_packet", "decoded"),
@@ -71,7 +71,7 @@ def test_a_bad_packet_names_its_client_and_cause(node, v, transport):
 def test_a_bad_first_packet_is_logged_with_the_id_that_it_has(node, v, transport):
     cases = [
         (wire.connect(v, "will", will={"topic": "a/#"}), "will", "topic_name_invalid"),
-        (wire.connect(v, "deep", will={"topic": "a/" * 200}), "deep", "topic_name_invalid"),
+        (wire.connect(v, "deep", will={"topic": "a/" * 300}), "deep", "topic_name_invalid"),
         (wire.connect(v, "tail", user="u", password="hush", tail=b"x"), "tail", "malformed_packet"),
         (b"\x10" + TOO_LARGE + wire.connect(v, "large")[2:], "large", "packet_too_large"),
         (wire.connect(4, "future", level=6), "future", "unsupported_protocol_version"),

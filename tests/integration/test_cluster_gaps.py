@@ -1,4 +1,5 @@
 """A connected subscriber with QoS 1 or 2 gets the messages of other nodes, or is disconnected. All timers have their defaults."""
+from harness.client_log import wait_decision
 from harness.cluster import PATIENT, wait_status
 from harness.devices import UNSPECIFIED, connect
 from harness.waiting import eventually
@@ -71,6 +72,7 @@ def test_a_crash_of_a_node_with_acknowledged_messages_disconnects_their_subscrib
     cluster.heal()
     cluster.start()
     wait_gap(subscriber)
+    wait_decision(b, "messages_missed", client_id="subscriber", peer="a")
     assert not subscriber.received
 
 

@@ -6,6 +6,7 @@ import time
 import pytest
 from harness.api import Api
 from harness.client import TransportClient
+from harness.client_log import wait_decision
 from harness.cluster import LOSSLESS
 from harness.cluster_admin import HEALTH, PLAIN_API, apply, ask, wait_value, wait_alarms, whole
 from harness.devices import USE_ANOTHER_SERVER, Client, connect, wire
@@ -88,6 +89,9 @@ def test_an_evacuation_moves_all_clients_and_sessions_and_outlasts_a_restart(mak
         client.closed()
     assert {one.expect("disconnect").reason for one in web} == {USE_ANOTHER_SERVER}
     TransportClient.close_all()
+    wait_decision(a, "redirected")
+    connect(a, "late", reason=USE_ANOTHER_SERVER)
+    wait_decision(a, "node_evacuating", client_id="late")
     assert all(connect(b, f"new-{n}").connack.present for n in range(each))
     wait_state(a, "prohibiting")
     check_closed(a, "b:1883")

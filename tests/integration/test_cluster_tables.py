@@ -9,6 +9,7 @@ import signal
 import subprocess
 import tempfile
 
+from harness.client_log import wait_decision
 from harness.cluster import wait_status
 from harness.cluster_admin import wait_alarm
 from harness.devices import connect
@@ -179,6 +180,7 @@ def test_exclusive_filters_after_the_loss_of_a_node(make_cluster):
     holds_for(lambda: rival.subscribe("$exclusive/kept") == [REFUSED], 6)
     a.thaw()
     in_memory.expect("disconnect", reason=REFUSED)
+    wait_decision(a, "exclusive_revoked", client_id="in-memory")
     wait_equal(cluster)
     assert_taken(c, "freed")
     assert connect(c, "replicated").unsubscribe(["$exclusive/kept"]) == [0]

@@ -1,6 +1,7 @@
 """The wills of clean sessions after the crash of their node. All limits have their defaults."""
 import types
 
+from harness.client_log import wait_decision
 from harness.cluster import wait_status
 from harness.cluster_sessions import retained
 from harness.devices import BUSY, connect
@@ -56,6 +57,7 @@ def test_a_client_whose_will_was_published_in_a_partition_is_disconnected_at_the
     watcher.message("state/device", "offline")
     cluster.heal()
     client.closed(BUSY)
+    wait_decision(a, "failed_over", client_id="device")
     again = announce(a, "device")
     watcher.message("state/device", "online")
     cluster.wait_agreed()

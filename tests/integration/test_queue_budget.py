@@ -7,6 +7,7 @@ import pytest
 
 from harness import wire
 from harness.client import Closed, Session
+from harness.client_log import wait_decision
 from harness.disks import alarm_codes, fill, free_bytes, needs_root, small_disk  # noqa: F401
 from harness.forms import long_form
 from harness.sessions import drain, publish_all
@@ -74,6 +75,7 @@ def test_the_longest_absent_sessions_are_evicted_and_no_publisher_is_refused(bro
         sent[name] = publish(node, name, 40, 500_000)
         assert len(sent) > 2 or dropped(node) == 0
     wait_until(lambda: dropped(node) >= 5 * 40, 30, node.status)
+    wait_decision(node, "evicted_for_disk", client_id="absent-0", address="127.0.0.1")
     wait_until(lambda: any(a["code"] == "mqtt_queue_full" and "absent-" in str(a) for a in node.status()["alarms"]), 30, node.log)
     for name in list(sent)[:5]:
         assert not Session(node.mqtt_port, name).connack.present, name
@@ -105,6 +107,9 @@ def test_a_disk_that_another_program_fills_evicts_no_session(broker, end, size):
     ballast = node.data / "ballast"
     fill(ballast)
     wait_until(lambda: "disk_full" in alarm_codes(node), 30, node.status)
+    late = Session(node.mqtt_port, "late", clean=True, v=5)
+    wait_until(lambda: late.send_publish("kept", "x", 1, retain=True).expect("puback").reason == 0x97, 30)
+    wait_decision(node, "disk_full", client_id="late", topic="kept")
     if end:
         getattr(node, end)()
         os.truncate(ballast, ballast.stat().st_size - 20_000_000)  # a start needs some

@@ -113,6 +113,32 @@ class Bridge(unittest.TestCase):
         # The message waited in the session of the bridge and is retained by Mosquitto, too.
         Reader(self, mosquitto.port, "late", "b/#").expect("while Mosquitto is away")
 
+    def test_without_the_bridge_bit(self):
+        for number, version in enumerate(("mqttv31", "mqttv311", "mqttv50")):
+            with self.subTest(version):
+                mosquitto = self.bridge(f"try_private false\nbridge_protocol_version {version}\n")
+                here = Reader(self, self.node.mqtt_port, version, f"a/{number}")
+                publish(mosquitto.port, f"a/{number}", "from there")
+                here.expect("from there")
+                mosquitto.process.kill()
+                self.wait_state("0")
+
+    def test_a_listener_that_replaces_the_client_id_costs_a_bridge_only_its_state(self):
+        self.node.stop()
+        port = self.net.ports.take()
+        self.node.tables["listener"].append({"name": "sites", "bind": f"127.0.0.1:{port}", "username_as_clientid": True})
+        self.node.tables["listener"][0]["authn"] = ["unverified"]
+        self.node.write_config()
+        self.node.start()
+        self.assertEqual(self.node.command("users", "add", "site", "-p", "right", "-c", str(self.node.config_path)).returncode, 0)
+        here = Reader(self, self.node.mqtt_port, "here", "a/#")
+        mosquitto = Mosquitto(self.folder, self.net.ports.take(), port, "remote_username site\nremote_password right\n")
+        self.addCleanup(mosquitto.stop)
+        self.node.wait_log(r"publish_denied .*client_id=site topic=\$SYS/broker/connection/")
+        self.node.wait_log(r"will_denied .*client_id=site topic=\$SYS/broker/connection/")
+        publish(mosquitto.port, "a/1", "1")
+        here.expect("1")
+
     def test_no_message_returns_to_the_bridge(self):
         for version in ("", "bridge_protocol_version mqttv31\n", "bridge_protocol_version mqttv50\n"):
             with self.subTest(version):

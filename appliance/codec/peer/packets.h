@@ -107,7 +107,8 @@ struct Claim {
   uint64_t stamp = 0;  // the claim is ignored if the session has another stamp by now
   uint64_t next_stamp = 0;
   bool clean_start = false;
-  PH_FIELDS(key, stamp, next_stamp, clean_start)
+  std::string address{};  // of the client, for the log line of its old connection; empty: unknown
+  PH_FIELDS(key, stamp, next_stamp, clean_start, kMayEnd, address)
 };
 
 /// The sender has all records up to the position, the durable ones on disk.

@@ -324,6 +324,11 @@ constexpr AlarmKind kAlarmKinds[] = {
     {"mqtt_messages_lost", Severity::error,
      "Messages of a session could not be read, or a route could not store a will or a delayed message.",
      "Check the disk, and the other alarms of that time. Then run `posthouse alarms resolve mqtt_messages_lost`."},
+    {"mqtt_publish_denied", Severity::warning,
+     "Within the last hour, the broker has dropped a message of an MQTT 3 client that may not publish to its topic. "
+     "MQTT 3 has no answer for that, so the client takes the message for delivered.",
+     "Find the clients and topics under publish_denied in the log. Correct the device, or the rules of `posthouse acl "
+     "list`. With broker.authz.deny_action = \"disconnect\", such a client gets no acknowledgement."},
     {"mqtt_publish_refused", Severity::warning,
      "The broker has refused messages for lack of room. Clients of MQTT 3 were disconnected, and send them again. "
      "Those "

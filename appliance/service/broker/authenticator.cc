@@ -6,7 +6,6 @@
 #include "base/hash.h"
 #include "core/security/web_origin.h"
 #include "service/broker/credentials.h"
-#include "service/broker/login_log.h"
 
 namespace ph::broker {
 
@@ -345,7 +344,7 @@ bool Authenticator::try_jwt(const AttemptPtr& attempt) {
   if (!login.password || !security::looks_like_jwt(*login.password)) return true;
   auto token = security::parse_jwt(*login.password, tokens_->claims);
   if (!token) {
-    log_refused_token(login.peer, login.client_id, "its algorithm or one of its claims is not supported");
+    attempt->login.token_fault = "its algorithm or one of its claims is not supported";
     refuse(attempt, ReasonCode::bad_user_name_or_password);
     return false;
   }
@@ -380,7 +379,7 @@ void Authenticator::finish_jwt(const AttemptPtr& attempt, security::Jwt token, u
   else if (token.not_before && now < at(*token.not_before))
     fault = "it is not valid yet";
   if (!fault.empty()) {
-    log_refused_token(attempt->login.peer, attempt->login.client_id, fault);
+    attempt->login.token_fault = fault;
     return refuse(attempt, ReasonCode::bad_user_name_or_password);
   }
   Verdict verdict;

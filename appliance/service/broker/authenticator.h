@@ -42,6 +42,7 @@ struct Login {
   std::string certificate_name;
   std::string psk_identity;
   std::shared_ptr<const ListenerOptions> listener;
+  std::string_view token_fault;  // why its token was refused; static text, which the client does not get
 };
 
 /// How a client has logged in, so that a reload can check it again.

@@ -9,8 +9,10 @@
 
 namespace ph::broker {
 
+inline constexpr ByteView kBridgeStatePrefix = "$SYS/broker/connection/";
+
 inline std::string bridge_state_topic(ByteView client_id) {
-  return std::string("$SYS/broker/connection/").append(client_id).append("/state");
+  return std::string(kBridgeStatePrefix).append(client_id).append("/state");
 }
 
 /// Allows a bridge to publish its state. Rules of the configuration precede it, the default rules follow it.

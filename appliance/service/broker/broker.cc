@@ -241,6 +241,10 @@ void Broker::set_tokens(const TokenOptionsPtr& tokens) {
   for (auto& w : workers_) w->context().loop.post([worker = w.get(), tokens] { worker->set_tokens(tokens); });
 }
 
+const ClientLog& Broker::client_log() const {
+  return *workers_.front()->context().client_log;
+}
+
 session::Counters Broker::stats() const {
   session::Counters out = sum(workers_.front()->context().counters_of_all);
   if (cluster_) out.commands_denied.add(cluster_->commands_denied);

@@ -28,6 +28,7 @@
 
 namespace ph::broker {
 
+class ClientLog;
 class ClusterState;
 class HubPort;
 class Journal;
@@ -89,6 +90,7 @@ class Broker final : public port::MessageSink {
   void set_tokens(const TokenOptionsPtr& tokens);
   /// Any thread.
   session::Counters stats() const;
+  const ClientLog& client_log() const;
 
   /// port::MessageSink, on the event loop. Messages keep their order. Errors: broker.busy (try again later),
   /// broker.bad_topic. After broker.busy, the messages of the same stream get it too, until the caller has that answer.

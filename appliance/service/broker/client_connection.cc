@@ -1,8 +1,8 @@
 #include "service/broker/client_connection.h"
 
 #include "base/log.h"
+#include "base/utf8.h"
 #include "codec/mqtt/retained_refusal.h"
-#include "service/broker/login_log.h"
 #include "service/broker/packet_log.h"
 #include "service/broker/scram_exchange.h"
 #include "service/broker/worker.h"
@@ -83,14 +83,53 @@ size_t ClientConnection::memory_bytes() const {
   return turn_.bytes_left + unsent_bytes() + (client ? client->session->memory_bytes() : 0);
 }
 
-void ClientConnection::abort() {
-  socket_->close(Duration::zero());
-  channel_.kick(mqtt::ReasonCode::quota_exceeded);
+// --- decisions against the client
+
+void report(const WorkerContext& context, const Client& client, Cause cause, Notes notes) {
+  if (client.connection) return client.connection->report(cause, notes);
+  context.log(cause, {client.session->client_id(), client.session->address()}, notes);
 }
+
+void ClientConnection::report(Cause cause, Notes notes) const {
+  worker_.context().log(cause, {client ? client->session->client_id() : visit.client_id, peer().address}, notes);
+}
+
+ByteView ClientConnection::server_reference(mqtt::ReasonCode code) const {
+  const std::optional<std::string>& redirect = worker_.context().redirect;
+  return code == mqtt::ReasonCode::use_another_server && redirect ? ByteView(*redirect) : ByteView();
+}
+
+void ClientConnection::refuse(Cause cause, Notes notes, std::optional<mqtt::ReasonCode> code) {
+  if (channel_.closed()) return;
+  report(cause, notes);
+  const mqtt::ReasonCode said = code.value_or(kind_of(cause).code);
+  channel_.refuse(said, server_reference(said));
+}
+
+void ClientConnection::dismiss(Cause cause, Notes notes, std::optional<mqtt::ReasonCode> code) {
+  if (channel_.closed()) return;
+  report(cause, notes);
+  visit.ended_for = cause;
+  const mqtt::ReasonCode said = code.value_or(kind_of(cause).code);
+  channel_.kick(said, server_reference(said));
+}
+
+void ClientConnection::abort() {
+  const std::string bytes = std::to_string(memory_bytes());
+  socket_->close(Duration::zero());
+  dismiss(Cause::memory_short, {{"bytes", bytes}});
+}
+
+void ClientConnection::on_timeout() {
+  if (channel_.open()) return report(Cause::keep_alive_timeout, {{"keep_alive", std::to_string(keep_alive())}});
+  report(channel_.opening() ? Cause::login_timeout : Cause::connect_timeout);
+}
+
+// --- the socket and the channel
 
 void ClientConnection::on_close(port::Connection&, const Error& why) {
   if (why.code == port::net_errors::stalled) worker_.context().counters.slow_consumers.add();
-  log_if_bad_input(*this, why);
+  if (!channel_.closed()) log_socket_end(*this, why);
   if (trace) trace->closed(why.to_string());
   channel_.lost();
   worker_.remove(*this);
@@ -123,7 +162,8 @@ void ClientConnection::notify_below(size_t mark) {
 }
 
 void ClientConnection::on_connect(const mqtt::Connect& connect) {
-  connecting_id = beginning(connect.client_id, kLoggedTextMax);
+  visit.client_id = beginning(connect.client_id, kLoggedTextMax);
+  visit.username = beginning(connect.username.value_or(ByteView()), kLoggedTextMax);
   worker_.traces().on_connect(*this, connect);
   worker_.logins().on_connect(*this, connect);
 }
@@ -191,7 +231,10 @@ void ClientConnection::on_end(const session::ChannelEnd& end) {
         "client_disconnected",
         {{"client_id", client->session->client_id()}, {"address", peer().address}, {"reason", mqtt::name(end.reason)}});
   worker_.publishing().end_preload(*this);
+  ClientEvents& events = worker_.sessions().client_events();
+  const ClientEvents::Event event = events.disconnected(*this, end);
   worker_.sessions().on_disconnect(*this, end);
+  events.publish(event);
   if (end.after_refusal) socket_->close(kRefusalLinger);
 }
 

@@ -10,6 +10,7 @@
 #include "core/session/channel.h"
 #include "core/session/publisher_pace.h"
 #include "port/network.h"
+#include "service/broker/client_log.h"
 #include "service/broker/http_authorizer.h"
 #include "service/broker/options.h"
 #include "service/broker/packet_trace.h"
@@ -22,6 +23,7 @@ class Worker;
 struct Client;
 struct LoginProof;
 struct ScramExchange;
+struct WorkerContext;
 
 /// QoS 1 and 2 messages of a client that other workers have not handled yet (backpressure.h).
 struct Unseen {
@@ -32,6 +34,15 @@ struct Unseen {
   std::shared_ptr<bool> tap_refused;  // `refused` of port::Message, for version 3
   std::shared_ptr<std::weak_ptr<void>> latest_far;  // of port::Message
   std::unique_ptr<session::PublisherPace> pace;     // from its first message with QoS 1 that waits for the disk
+};
+
+/// The facts of a connection that only its log lines and events need (client_log.h, client_events.h).
+struct Visit {
+  std::string client_id;                 // of its CONNECT, until it has a session
+  std::string username;                  // of its CONNECT, unless that name is verified
+  std::optional<WallTime> connected_at;  // while the event of its end is due
+  std::optional<Cause> ended_for;
+  bool discarded = false;  // it was taken over with a clean start
 };
 
 class ClientConnection final : public port::ConnectionHandler, public session::ChannelHost {
@@ -50,14 +61,22 @@ class ClientConnection final : public port::ConnectionHandler, public session::C
   /// is full and most of its connections are theirs.
   bool authenticated(const std::optional<std::string>& username);
 
+  // Each decision of the broker against the client passes one of these, so none lacks its log line.
+  /// Logs the refusal of a request. If the client has version 3, the channel may then close without a further line.
+  void report(Cause cause, Notes notes = {}) const;
+  /// Logs the cause, and answers CONNECT with `code`, or else with the code of the cause.
+  void refuse(Cause cause, Notes notes = {}, std::optional<mqtt::ReasonCode> code = {});
+  /// The same for the end of a connection in any state.
+  void dismiss(Cause cause, Notes notes = {}, std::optional<mqtt::ReasonCode> code = {});
+
   const std::shared_ptr<const ListenerOptions> listener;  // as it is now (listeners.h)
   std::string mountpoint;                                 // in front of all its topics
   session::QuotaName quota;                               // user that its retained messages are counted for
   bool renames = false;                                   // its topics are rewritten or get a mountpoint
   std::string bridge_state;                               // bridge_state_topic() of a bridge; empty: the client is none
   Client* client = nullptr;                               // set by the worker between accept and end
-  std::string connecting_id;  // the client id of its CONNECT, for the log, until `client` is set
-  uint32_t check = 0;         // serial of the next check of its deadlines (connections.h)
+  Visit visit;
+  uint32_t check = 0;  // serial of the next check of its deadlines (connections.h)
   ClientRates rates;
   RecentInput recent;
   Unseen unseen;
@@ -94,6 +113,7 @@ class ClientConnection final : public port::ConnectionHandler, public session::C
   void on_auth(const mqtt::Auth& auth) override;
   bool delays_pubcomp(uint16_t packet_id, mqtt::ReasonCode reason) override;
   void on_bad_packet(const session::BadPacket& packet) override;
+  void on_timeout() override;
   void on_end(const session::ChannelEnd& end) override;
   bool time_slice_expired() override;
   void pause_reading(bool paused) override { socket_->pause_reading(paused); }
@@ -106,7 +126,7 @@ class ClientConnection final : public port::ConnectionHandler, public session::C
   void speed_up();
   /// Returns the size of its unprocessed input, its unsent output, and the messages of its session in memory.
   size_t memory_bytes() const;
-  /// Closes the connection and discards its unsent output.
+  /// Closes the connection for lack of memory, and discards its unsent output.
   void abort();
 
  private:
@@ -119,6 +139,7 @@ class ClientConnection final : public port::ConnectionHandler, public session::C
 
   template <class Take>
   void handle(Take take);
+  ByteView server_reference(mqtt::ReasonCode code) const;
 
   Worker& worker_;
   const uint64_t id_;
@@ -127,5 +148,8 @@ class ClientConnection final : public port::ConnectionHandler, public session::C
   session::Channel channel_;
   Turn turn_;
 };
+
+/// Logs a decision against a session, whose client may be offline.
+void report(const WorkerContext& context, const Client& client, Cause cause, Notes notes = {});
 
 }  // namespace ph::broker

@@ -3,8 +3,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "base/log.h"
-
 namespace ph::broker {
 
 Connections::Connections(WorkerContext& context) : context_(context), wheel_(kWheelTicks) {}
@@ -52,7 +50,7 @@ void Connections::tick(Instant now) {
 bool Connections::disconnect_expired(ClientConnection& connection, Instant now) {
   if (now < connection.expires || !connection.channel().open()) return false;
   context_.counters.logins_expired.add();
-  connection.channel().kick(mqtt::ReasonCode::not_authorized);
+  connection.dismiss(Cause::credentials_expired);
   return true;
 }
 
@@ -66,7 +64,7 @@ void Connections::on_congested(ClientConnection& connection) {
     ClientConnection* const slow = find(id);
     if (!slow || !slow->channel().open()) return;
     context_.counters.slow_consumers.add();
-    slow->channel().kick(mqtt::ReasonCode::quota_exceeded);
+    slow->dismiss(Cause::not_reading);
   });
 }
 
@@ -82,8 +80,7 @@ void Connections::check_congested(Instant now) {
   for (uint64_t id : stalled) {
     congested_.erase(id);
     context_.counters.slow_consumers.add();
-    log_debug("slow_consumer_closed", {{"address", connections_.at(id)->peer().address}});
-    connections_.at(id)->channel().kick(mqtt::ReasonCode::quota_exceeded);
+    connections_.at(id)->dismiss(Cause::not_reading);
   }
 }
 

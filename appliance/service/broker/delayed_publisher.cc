@@ -2,8 +2,6 @@
 
 #include <utility>
 
-#include "base/log.h"
-
 namespace ph::broker {
 namespace {
 
@@ -31,7 +29,10 @@ std::optional<mqtt::ReasonCode> DelayedPublisher::put_off(ClientConnection& conn
   const session::Session& publisher = *connection.client->session;
   const session::Publisher from{publisher.client_id(), publisher.owner().username, publisher.owner().mountpoint,
                                 connection.peer().address};
-  if (!keep(view, seconds, from, publisher.owner(), std::move(place))) return mqtt::ReasonCode::quota_exceeded;
+  if (!keep(view, seconds, from, publisher.owner(), std::move(place))) {
+    connection.report(Cause::delayed_full, {{"topic", view.topic}});
+    return mqtt::ReasonCode::quota_exceeded;
+  }
   DurableSessions* const durable = context_.durable.get();
   if (!durable) return mqtt::ReasonCode::success;
   const size_t bytes = view.topic.size() + view.payload.size() + view.properties.size() + from.bytes();
@@ -109,7 +110,8 @@ bool DelayedPublisher::publish(DelayedStore::Entry entry, Instant now) {
     finish(entry, false);
   } else if (!entry.tapped && !access_.may_publish(entry.publisher, message.topic)) {
     context_.turn_away(DropReason::publish_denied, {entry.publisher.client_id, 1, message.qos > 0});
-    log_info("delayed_message_denied", {{"client_id", entry.publisher.client_id}, {"topic", message.topic}});
+    context_.log(Cause::delayed_denied, {entry.publisher.client_id, entry.publisher.address},
+                 {{"topic", message.topic}});
     finish(entry, false);
   } else if (!entry.tapped && context_.tap && context_.tap->matches(message.topic)) {
     tap(std::move(entry));

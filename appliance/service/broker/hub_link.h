@@ -25,10 +25,13 @@ class DurableSessions;
 /// Stands for the hub in the records of sessions that have got a message (m/h/, m/k/).
 inline constexpr uint64_t kHubUid = UINT64_MAX;
 
-/// Returns whether messages of the topic stay on their node. The outcome of a command does not, because its application
-/// can be at another node than its gateway.
+/// Returns whether messages of the topic stay on their node. The outcome of a command and the events of a client do
+/// not, because their application can be at another node than the gateway or the client.
 inline bool node_local(ByteView topic) {
-  return topic.starts_with("$SYS/") && !topic.starts_with("$SYS/commands/");
+  if (!topic.starts_with("$SYS/") || topic.starts_with("$SYS/commands/")) return false;
+  constexpr ByteView kNodes = "$SYS/brokers/";
+  const size_t after_node = topic.starts_with(kNodes) ? topic.find('/', kNodes.size()) : ByteView::npos;
+  return after_node == ByteView::npos || !topic.substr(after_node).starts_with("/clients/");
 }
 
 /// Returns at most `max` filters of an index for other sites, and whether there are more in `rest`.

@@ -15,6 +15,12 @@
 
 namespace ph::broker {
 
+/// The connection that takes a session over, for the log line and the event of the old one.
+struct Successor {
+  std::string address;  // empty: unknown
+  bool clean_start = false;
+};
+
 // --- messages
 
 /// To the hub: sends the payload to the nodes that will need it, before the message is routed. Is answered with
@@ -136,6 +142,7 @@ struct LockSession {
   bool clean_start = false;
   bool local_only = false;  // sessions of other nodes are ignored
   bool durable = false;     // the client requests a durable session
+  std::string address{};    // of the client
 };
 
 /// To the hub: the connection of a LockSession has ended. If the request still waits, it is answered with an error.
@@ -161,6 +168,7 @@ struct ExportSession {
   bool ends = false;        // the session ends instead of moving
   bool superseded = false;  // the client has had a later CONNACK, so its will is discarded
   bool knows_sent = false;  // no crash can have hidden from the session which messages its client has got
+  Successor successor{};
 };
 
 /// The worker has forgotten the session. The hub ends its records in the batch that queues it for its next node.

@@ -92,7 +92,7 @@ void Listeners::close_connections() {
     if (!connection->listener->for_gateways && !listeners_.contains(connection->listener->rates)) removed.push_back(id);
   for (const uint64_t id : removed)
     if (ClientConnection* const connection = worker_.connections().find(id))
-      connection->channel().kick(mqtt::ReasonCode::administrative_action);
+      connection->dismiss(Cause::listener_removed);
 }
 
 port::ConnectionHandler* Listeners::accept(std::unique_ptr<port::Connection>&& socket, const Acceptor& acceptor) {
@@ -102,6 +102,7 @@ port::ConnectionHandler* Listeners::accept(std::unique_ptr<port::Connection>&& s
   const ListenerOptions& listener = *acceptor.listener;
   if (!listener.rates->connections.try_take(listener.connect_rate_max, now)) {
     context.counters.connections_over_rate.add();
+    context.log(Cause::connect_rate, {{}, socket->peer().address});
     return nullptr;
   }
   // The timeout of CONNECT includes the time for TLS and WebSocket.

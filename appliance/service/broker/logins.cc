@@ -4,11 +4,9 @@
 
 #include "base/coding.h"
 #include "base/log.h"
-#include "base/utf8.h"
 #include "codec/mqtt/text.h"
 #include "core/session/gateway_session.h"
 #include "service/broker/bridge.h"
-#include "service/broker/login_log.h"
 
 namespace ph::broker {
 
@@ -17,7 +15,6 @@ using mqtt::ReasonCode;
 namespace {
 
 constexpr Duration kFlappingSweep = 30s;
-constexpr size_t kLoggedOriginMax = 256;
 
 session::MessagePtr will_message(const mqtt::Will& will) {
   std::string scratch;
@@ -52,10 +49,11 @@ session::Owner owner_of(const Verdict& verdict, const ListenerOptions& listener)
 }  // namespace
 
 void Logins::on_connect(ClientConnection& connection, const mqtt::Connect& connect) {
-  if (context_.stopping) return connection.channel().refuse(ReasonCode::server_unavailable);
-  if (context_.redirect) return connection.channel().refuse(ReasonCode::use_another_server, *context_.redirect);
+  if (context_.stopping) return connection.refuse(Cause::node_stopping);
+  if (context_.redirect) return connection.refuse(Cause::node_evacuating);
   PendingConnect pending;
   pending.client_id = connect.client_id;
+  pending.peer = connection.peer().address;
   pending.clean_start = connect.clean_start;
   pending.bridge = connect.bridge;
   if (connect.version == mqtt::Version::v5) {
@@ -69,7 +67,7 @@ void Logins::on_connect(ClientConnection& connection, const mqtt::Connect& conne
   const bool disk_behind = pending.expiry > 0 && context_.durable && context_.durable->far_behind();
   if (context_.overloaded || disk_behind) {
     context_.counters.connects_shed.add();
-    return connection.channel().refuse(ReasonCode::server_busy);
+    return connection.refuse(Cause::node_overloaded);
   }
   const ListenerOptions& listener = *connection.listener;
   if (listener.for_gateways) {
@@ -78,13 +76,14 @@ void Logins::on_connect(ClientConnection& connection, const mqtt::Connect& conne
     return claims_.connect(connection.id(), std::move(pending));
   }
   if (connect.client_id.empty() && !listener.allow_empty_clientid) {
-    connection.on_bad_packet({ReasonCode::client_identifier_not_valid,
-                              {.type = mqtt::PacketType::connect},
-                              "the id is empty, and listener.allow_empty_clientid is false"});
-    return connection.channel().refuse(ReasonCode::client_identifier_not_valid);
+    constexpr ReasonCode kCode = ReasonCode::client_identifier_not_valid;
+    return connection.refuse(Cause::bad_packet,
+                             {{"packet", "connect"},
+                              {"reason", name(kCode)},
+                              {"detail", "the id is empty, and listener.allow_empty_clientid is false"}},
+                             kCode);
   }
-  if (!connect.client_id.starts_with(listener.clientid_prefix))
-    return connection.channel().refuse(ReasonCode::not_authorized);
+  if (!connect.client_id.starts_with(listener.clientid_prefix)) return connection.refuse(Cause::client_id_prefix);
   if (connect.client_id.empty()) {
     pending.assigned = true;
     pending.client_id = "auto-" + to_hex(random_id(context_.options.security.crypto, context_.loop.random()));
@@ -125,9 +124,7 @@ void Logins::authenticate(ClientConnection& connection, const mqtt::Connect& con
   login.psk_identity = connection.peer().psk_identity;
   login.listener = connection.listener;
   const security::Identity claimed{login.client_id, std::nullopt, login.address};
-  if (access_.ban_of(claimed, login.username)) {
-    return refuse_banned(connection, login);
-  }
+  if (access_.ban_of(claimed, login.username)) return refuse_banned(connection);
   if (connect.properties.authentication_method)
     return begin_scram(connection, connect.properties, std::move(pending), std::move(login));
   authenticator_.check(
@@ -165,50 +162,62 @@ std::shared_ptr<const LoginProof> Logins::shared_proof(const LoginProof& proof) 
 void Logins::admit(uint64_t ticket, PendingConnect&& pending, const Login& login, Verdict&& verdict) {
   ClientConnection* const connection = connections_.find(ticket);
   if (!connection || !connection->channel().opening()) return;  // the client left while its password was checked
-  auto refuse = [connection](ReasonCode reason) { connection->channel().refuse(reason); };
   if (!is_error(verdict.reason)) verdict.reason = check_names(login, verdict);
   if (is_error(verdict.reason)) {
-    log_refused_login(login.peer, login.client_id, login.username.value_or(""), name(verdict.reason));
-    return refuse(verdict.reason);
+    if (!login.token_fault.empty()) connection->report(Cause::bad_token, {{"cause", login.token_fault}});
+    return connection->refuse(
+        Cause::bad_login, {{"username", connection->visit.username}, {"reason", name(verdict.reason)}}, verdict.reason);
   }
   if (const std::string& origin = connection->peer().origin;
       !Authenticator::accepts_page(verdict.proof, *login.listener, origin)) {
     context_.counters.logins_failed.add();
-    log_info("web_page_refused", {{"address", login.peer},
-                                  {"origin", beginning(origin, kLoggedOriginMax)},
-                                  {"remedy", "add it to listener.origins, or let the page log in"}});
-    return refuse(ReasonCode::not_authorized);
+    return connection->refuse(Cause::web_page, {{"origin", origin}});
   }
   const bool verified = verdict.proof.method != AuthMethod::unverified;
-  if (!connection->authenticated(verified ? verdict.username : std::nullopt)) return refuse(ReasonCode::quota_exceeded);
+  if (!connection->authenticated(verified ? verdict.username : std::nullopt))
+    return connection->refuse(Cause::listener_full);
   if (verdict.client_id) {
     pending.assigned = *verdict.client_id != pending.client_id;
     pending.client_id = *verdict.client_id;
+    connection->visit.client_id = pending.client_id;
   }
   if (verdict.expires) connection->expires = context_.loop.now() + (*verdict.expires - context_.loop.wall_now());
   // Records and logs separate a user name from other text by control characters.
   if (verdict.username && !verdict.username->empty() && !security::name_valid(*verdict.username))
-    return refuse(ReasonCode::bad_user_name_or_password);
+    return connection->refuse(Cause::bad_username, {{"username", *verdict.username}});
   connection->local_user = verdict.local_user;
   connection->proof = shared_proof(verdict.proof);
   pending.owner = owner_of(verdict, *connection->listener);
   pending.address = login.source;
-  // Version 5 has no bridge bit; a will that is the client's own bridge state identifies a bridge.
-  const bool v5 = connection->version() == mqtt::Version::v5;
-  if (pending.bridge || (v5 && pending.will && pending.will->message->topic == bridge_state_topic(pending.client_id))) {
-    connection->bridge_state = bridge_state_topic(pending.client_id);
-    const auto denies_rest = std::ranges::find_if(verdict.claims, [](const auto& rule) { return rule.topics.empty(); });
-    verdict.claims.insert(denies_rest, bridge_state_rule(connection->bridge_state));
-  }
+  recognize_bridge(*connection, pending, login, verdict);
   context_.names.mount(*connection, pending.client_id);
   pending.owner.mountpoint = connection->mountpoint;
   std::string quota = context_.options.quota_name(pending.owner, pending.client_id);
   if (pending.will && wills_.full(*pending.will->message, quota)) {
     context_.counters.limit_wills.add();
-    return refuse(ReasonCode::quota_exceeded);
+    return connection->refuse(Cause::wills_full);
   }
   connection->quota = std::make_shared<const std::string>(std::move(quota));
   check_access(*connection, std::move(pending), login, std::move(verdict));
+}
+
+/// A bridge has the bridge bit, or a will for its own state: version 5 lacks that bit, and Mosquitto omits it with
+/// `try_private false`.
+void Logins::recognize_bridge(ClientConnection& connection, PendingConnect& pending, const Login& login,
+                              Verdict& verdict) {
+  const bool announces = pending.will && pending.will->message->topic.starts_with(kBridgeStatePrefix);
+  if (!pending.bridge && !announces) return;
+  std::string state = bridge_state_topic(pending.client_id);
+  if (announces && pending.will->message->topic != state) {
+    // If the listener has replaced its id, a bridge names the state of another one. It can work without that will.
+    if (pending.will->message->topic != bridge_state_topic(login.client_id)) return;
+    context_.counters.publish_denied.add();
+    connection.report(Cause::will_denied, {{"topic", pending.will->message->topic}});
+    pending.will.reset();
+  }
+  const auto denies_rest = std::ranges::find_if(verdict.claims, [](const auto& rule) { return rule.topics.empty(); });
+  verdict.claims.insert(denies_rest, bridge_state_rule(state));
+  connection.bridge_state = std::move(state);
 }
 
 /// Applies the rules to the client and its will. As for a PUBLISH, the rules see the topic after rewriting.
@@ -216,34 +225,38 @@ void Logins::check_access(ClientConnection& connection, PendingConnect&& pending
                           Verdict&& verdict) {
   const uint64_t ticket = connection.id();
   if (!access_.policy()) {
-    if (!rename_will(connection, pending)) return connection.channel().refuse(ReasonCode::not_authorized);
+    if (!rename_will(connection, pending)) return;
     return claims_.connect(ticket, std::move(pending));
   }
   security::Identity identity{pending.client_id, std::move(verdict.username), login.address,
                               login.listener->loopback_only(), connection.mountpoint};
   // Bans may have changed, and the names are verified only now.
-  if (access_.ban_of(identity, login.username)) {
-    return refuse_banned(connection, login);
-  }
+  if (access_.ban_of(identity, login.username)) return refuse_banned(connection);
   connection.access =
       std::make_unique<security::Access>(realm_of(access_.policy(), verdict.proof.realm), std::move(identity),
                                          verdict.superuser, std::move(verdict.claims));
-  if (!rename_will(connection, pending)) return refuse_will(connection);
+  if (!username_of(connection).empty()) std::string().swap(connection.visit.username);  // frees its memory
+  if (!rename_will(connection, pending)) return;
   if (!pending.will) return claims_.connect(ticket, std::move(pending));
   const session::MessagePtr will = pending.will->message;
-  access_.when_will_decided(connection, *will,
-                            [this, ticket, pending = std::move(pending)](ClientConnection& client, bool may) mutable {
-                              if (!may) return refuse_will(client);
-                              claims_.connect(ticket, std::move(pending));
-                            });
+  access_.when_will_decided(
+      connection, *will,
+      [this, ticket, will, pending = std::move(pending)](ClientConnection& client, bool may) mutable {
+        if (!may) return refuse_will(client, will->topic);
+        claims_.connect(ticket, std::move(pending));
+      });
 }
 
-/// Gives the will the broker's name for its topic. Returns false if the client must not publish to it.
-bool Logins::rename_will(ClientConnection& connection, PendingConnect& pending) const {
+/// Gives the will the broker's name for its topic. If the client must not publish to it, refuses the client
+/// and returns false.
+bool Logins::rename_will(ClientConnection& connection, PendingConnect& pending) {
   if (!pending.will) return true;
   std::string topic = context_.names.topic(connection, pending.will->message->topic, pending.client_id);
   const ByteView inner = ByteView(topic).substr(connection.mountpoint.size());
-  if (belongs_to_broker(connection, inner) || topic.size() > UINT16_MAX) return false;
+  if (belongs_to_broker(connection, inner) || topic.size() > UINT16_MAX) {
+    refuse_will(connection, topic);
+    return false;
+  }
   if (topic == pending.will->message->topic) return true;
   auto renamed = std::make_shared<session::Message>(*pending.will->message);
   renamed->topic = std::move(topic);
@@ -251,15 +264,14 @@ bool Logins::rename_will(ClientConnection& connection, PendingConnect& pending) 
   return true;
 }
 
-void Logins::refuse_banned(ClientConnection& connection, const Login& login) {
+void Logins::refuse_banned(ClientConnection& connection) {
   context_.counters.banned.add();
-  log_banned_client(login.peer, login.client_id);
-  connection.channel().refuse(ReasonCode::banned);
+  connection.refuse(Cause::banned);
 }
 
-void Logins::refuse_will(ClientConnection& connection) {
+void Logins::refuse_will(ClientConnection& connection, ByteView topic) {
   context_.counters.publish_denied.add();
-  connection.channel().refuse(ReasonCode::not_authorized);
+  connection.refuse(Cause::will_denied, {{"topic", topic}});
 }
 
 }  // namespace ph::broker

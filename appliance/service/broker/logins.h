@@ -44,9 +44,10 @@ class Logins {
   std::shared_ptr<const LoginProof> shared_proof(const LoginProof& proof);
   void admit(uint64_t ticket, PendingConnect&& pending, const Login& login, Verdict&& verdict);
   void check_access(ClientConnection& connection, PendingConnect&& pending, const Login& login, Verdict&& verdict);
-  bool rename_will(ClientConnection& connection, PendingConnect& pending) const;
-  void refuse_will(ClientConnection& connection);
-  void refuse_banned(ClientConnection& connection, const Login& login);
+  bool rename_will(ClientConnection& connection, PendingConnect& pending);
+  void refuse_will(ClientConnection& connection, ByteView topic);
+  void recognize_bridge(ClientConnection& connection, PendingConnect& pending, const Login& login, Verdict& verdict);
+  void refuse_banned(ClientConnection& connection);
 
   void begin_scram(ClientConnection& connection, const mqtt::Properties& properties, PendingConnect pending,
                    Login login);

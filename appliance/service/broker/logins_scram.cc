@@ -1,10 +1,8 @@
 // The part of Logins for enhanced authentication: SCRAM-SHA-256 with the users of the policy, at CONNECT and again
 // while the client is connected.
 #include "base/base64.h"
-#include "base/log.h"
 #include "core/security/saslprep.h"
 #include "service/broker/credentials.h"
-#include "service/broker/login_log.h"
 #include "service/broker/logins.h"
 #include "service/broker/scram_exchange.h"
 
@@ -58,7 +56,7 @@ void Logins::begin_scram(ClientConnection& connection, const mqtt::Properties& p
                          Login login) {
   session::Channel& channel = connection.channel();
   if (*properties.authentication_method != security::kScramMethod || !authenticator_.uses_users(*connection.listener))
-    return channel.refuse(ReasonCode::bad_authentication_method);
+    return connection.refuse(Cause::authentication_method, {{"method", *properties.authentication_method}});
   if (!start_scram(connection, properties.authentication_data.value_or(ByteView()))) return refuse_scram(connection);
   scram_.insert_or_assign(connection.id(), std::pair(std::move(pending), std::move(login)));
   channel.challenge(connection.scram->server_first);
@@ -79,14 +77,11 @@ bool Logins::start_scram(ClientConnection& connection, ByteView message) {
 
 void Logins::refuse_scram(ClientConnection& connection) {
   context_.counters.logins_failed.add();
-  const auto login = scram_.find(connection.id());
-  log_refused_login(connection.peer().address, login == scram_.end() ? std::string() : login->second.second.client_id,
-                    connection.scram ? connection.scram->first.username : std::string(),
-                    name(ReasonCode::not_authorized));
+  const std::string username = connection.scram ? connection.scram->first.username : std::string();
   connection.scram.reset();
   scram_.erase(connection.id());
-  if (connection.channel().open()) return connection.channel().kick(ReasonCode::not_authorized);
-  connection.channel().refuse(ReasonCode::not_authorized);
+  if (connection.channel().open()) return connection.dismiss(Cause::bad_login, {{"username", username}});
+  connection.refuse(Cause::bad_login, {{"username", username}});
 }
 
 void Logins::on_auth(ClientConnection& connection, const mqtt::Auth& auth) {

@@ -61,7 +61,6 @@ void OverloadMonitor::close_largest(uint64_t bytes) {
     ClientConnection* const connection = connections_.find(id);
     if (!connection) continue;
     context_.counters.closed_for_memory.add();
-    log_warn("client_closed_for_memory", {{"address", connection->peer().address}, {"bytes", size}});
     connection->abort();
     release_at_ = {};
     if (size >= bytes) return;

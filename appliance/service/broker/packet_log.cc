@@ -2,11 +2,9 @@
 
 #include <string_view>
 
-#include "base/log.h"
+#include "base/utf8.h"
 #include "codec/mqtt/description.h"
-#include "service/broker/client.h"
 #include "service/broker/client_connection.h"
-#include "service/broker/login_log.h"
 
 namespace ph::broker {
 namespace {
@@ -33,7 +31,7 @@ std::string_view explanation_of(mqtt::ReasonCode reason) {
     case mqtt::ReasonCode::quota_exceeded:
       return "the topics of its aliases take too much memory";
     case mqtt::ReasonCode::receive_maximum_exceeded:
-      return "too many of its messages are unacknowledged; see broker.awaiting_rel_max";
+      return "too many of its messages with QoS 2 await PUBREL; see broker.awaiting_rel_max";
     case mqtt::ReasonCode::qos_not_supported:
       return "the QoS exceeds broker.qos_max";
     case mqtt::ReasonCode::retain_not_supported:
@@ -46,30 +44,33 @@ std::string_view explanation_of(mqtt::ReasonCode reason) {
 }
 
 /// Writes the line. `frame` has the type 0 and the size 0 where these are unknown.
-void log_refusal(const ClientConnection& connection, const mqtt::Frame& frame, std::string_view reason,
+void log_refusal(ClientConnection& connection, const mqtt::Frame& frame, std::string_view reason,
                  std::string_view detail) {
-  ByteView id = connection.connecting_id;
-  if (connection.client) id = connection.client->session->client_id();
-  if (id.empty()) id = mqtt::claimed_client_id(frame);
-  log_warn("client_packet_refused", {{"address", connection.peer().address},
-                                     {"client_id", beginning(id, kLoggedTextMax)},
-                                     {"reason", reason},
-                                     {"packet", frame.type == mqtt::PacketType{} ? "unknown" : mqtt::name(frame.type)},
-                                     {"bytes", frame.size == 0 ? "unknown" : std::to_string(frame.size)},
-                                     {"detail", detail}});
+  std::string& id = connection.visit.client_id;
+  if (!connection.client && id.empty()) id = beginning(mqtt::claimed_client_id(frame), kLoggedTextMax);
+  connection.report(Cause::bad_packet,
+                    {{"packet", frame.type == mqtt::PacketType{} ? "unknown" : mqtt::name(frame.type)},
+                     {"bytes", frame.size == 0 ? "unknown" : std::to_string(frame.size)},
+                     {"reason", reason},
+                     {"detail", detail}});
 }
 
 }  // namespace
 
-void log_bad_packet(const ClientConnection& connection, const session::BadPacket& packet) {
+void log_bad_packet(ClientConnection& connection, const session::BadPacket& packet) {
   log_refusal(connection, packet.frame, mqtt::name(packet.reason),
               packet.detail.empty() ? explanation_of(packet.reason) : packet.detail);
 }
 
-void log_if_bad_input(const ClientConnection& connection, const Error& why) {
-  if (why.code == port::net_errors::websocket) log_refusal(connection, {}, "bad_websocket_frame", why.detail);
-  if (why.code == port::net_errors::too_long)
-    log_refusal(connection, {}, mqtt::name(mqtt::ReasonCode::packet_too_large), why.detail);
+void log_socket_end(ClientConnection& connection, const Error& why) {
+  namespace net = port::net_errors;
+  if (why.code == net::closed || why.code == net::reset || why.code == net::closed_here) return;
+  const Cause cause = why.code == net::stalled ? Cause::not_reading : Cause::transport_failed;
+  connection.visit.ended_for = cause;
+  if (why.code == net::websocket) return log_refusal(connection, {}, "bad_websocket_frame", why.detail);
+  if (why.code == net::too_long)
+    return log_refusal(connection, {}, mqtt::name(mqtt::ReasonCode::packet_too_large), why.detail);
+  connection.report(cause, {{"error", why.to_string()}});
 }
 
 }  // namespace ph::broker

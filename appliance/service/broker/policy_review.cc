@@ -2,12 +2,7 @@
 
 #include <utility>
 
-#include "base/log.h"
-#include "service/broker/login_log.h"
-
 namespace ph::broker {
-
-using mqtt::ReasonCode;
 
 namespace {
 
@@ -45,11 +40,8 @@ void PolicyReview::review_logins() {
   for (const auto& [id, connection] : connections_.all())
     if (!connection->listener->for_operators && !still_accepted(*connection)) refused.push_back(id);
   for (const uint64_t id : refused)
-    if (ClientConnection* const connection = connections_.find(id)) {
-      log_info("client_disconnected_by_reload",
-               {{"address", connection->peer().address}, {"listener", connection->listener->name}});
-      connection->channel().kick(ReasonCode::not_authorized);
-    }
+    if (ClientConnection* const connection = connections_.find(id))
+      connection->dismiss(Cause::listener_changed, {{"listener", connection->listener->name}});
 }
 
 bool PolicyReview::still_accepted(const ClientConnection& connection) const {
@@ -79,6 +71,7 @@ bool PolicyReview::review(ClientConnection& connection) {
   session::Session& session = *connection.client->session;
   if (session.will() && !access_.may_keep_will(connection, *session.will()->message)) {
     context_.counters.publish_denied.add();
+    connection.report(Cause::will_denied, {{"topic", session.will()->message->topic}});
     session.set_will(std::nullopt);
     wills_.changed(*connection.client);
   }
@@ -86,15 +79,9 @@ bool PolicyReview::review(ClientConnection& connection) {
 }
 
 void PolicyReview::disconnect(ClientConnection& connection) {
-  const security::Identity& client = connection.access->who();
-  const bool banned = access_.ban_of(client) != nullptr;
-  if (banned) {
-    context_.counters.banned.add();
-    log_banned_client(connection.peer().address, client.client_id);
-  } else {
-    log_info("client_disconnected_by_rules", {{"client_id", client.client_id}});
-  }
-  connection.channel().kick(banned ? ReasonCode::administrative_action : ReasonCode::not_authorized);
+  const bool banned = access_.ban_of(connection.access->who()) != nullptr;
+  if (banned) context_.counters.banned.add();
+  connection.dismiss(banned ? Cause::newly_banned : Cause::rules_changed);
 }
 
 // --- offline sessions

@@ -2,7 +2,6 @@
 
 #include <utility>
 
-#include "base/log.h"
 #include "codec/event/source.h"
 #include "codec/mqtt/retained_refusal.h"
 #include "codec/mqtt/text.h"
@@ -10,6 +9,20 @@
 namespace ph::broker {
 
 using mqtt::ReasonCode;
+
+namespace {
+
+[[gnu::cold]] ReasonCode refuse(const ClientConnection& connection, Cause cause, ByteView topic) {
+  connection.report(cause, {{"topic", topic}});
+  return kind_of(cause).code;
+}
+
+[[gnu::cold]] ReasonCode refuse_topic(ClientConnection& connection) {
+  connection.on_bad_packet({ReasonCode::topic_name_invalid, {.type = mqtt::PacketType::publish}});
+  return ReasonCode::topic_name_invalid;
+}
+
+}  // namespace
 
 PublishHandler::PublishHandler(WorkerContext& context, ClientAccess& access, RetainedMessages& retained, Router& router,
                                DurableAcks& acks, PublishResults& results, DelayedPublisher& delayed,
@@ -30,7 +43,7 @@ std::optional<ReasonCode> PublishHandler::on_publish(ClientConnection& connectio
   if (connection.unseen.preloads) end_preload(connection);  // keeps the order if the pause has ended early
   if (context_.overloaded && (publish.qos == 0 || context_.memory_full)) {
     (publish.qos == 0 ? context_.counters.dropped_overload : context_.counters.limit_memory).add();
-    return ReasonCode::quota_exceeded;
+    return refuse(connection, Cause::broker_overloaded, publish.topic);
   }
   session::MessageView view;
   view.topic = publish.topic;
@@ -128,25 +141,20 @@ void PublishHandler::end_preload(ClientConnection& connection) {
 /// Replaces the client's topic by the broker's. Returns the answer to a PUBLISH that is refused.
 std::optional<ReasonCode> PublishHandler::rename(ClientConnection& connection, session::MessageView& view,
                                                  std::optional<uint32_t>& delay) {
-  const bool v5 = connection.version() == mqtt::Version::v5;
-  auto check_owner = [&](ByteView topic) -> std::optional<ReasonCode> {
-    if (!belongs_to_broker(connection, topic)) return std::nullopt;
-    context_.turn_away(DropReason::publish_denied, {connection.client->session->client_id(), 1, !v5 && view.qos > 0});
-    return v5 ? ReasonCode::not_authorized : ReasonCode::success;
-  };
-  if (const auto refused = check_owner(view.topic)) return refused;
+  if (belongs_to_broker(connection, view.topic)) return deny(connection, view, false);
   if (view.topic.starts_with(mqtt::kDelayedPrefix)) {
     const auto delayed = mqtt::delayed_topic(view.topic);
-    if (!delayed || delayed->topic.starts_with('$')) return ReasonCode::topic_name_invalid;
+    if (!delayed || delayed->topic.starts_with('$')) return refuse_topic(connection);
     view.topic = delayed->topic;
     delay = delayed->seconds;
   }
   if (!connection.renames) return std::nullopt;
   topic_ = context_.names.topic(connection, view.topic, connection.client->session->client_id());
-  if (topic_.size() > UINT16_MAX) return ReasonCode::topic_name_invalid;
+  if (topic_.size() > UINT16_MAX) return refuse_topic(connection);
   // A rewrite rule can produce a topic of the broker: "old/$SYS/..." with "{1}/...".
-  if (const auto refused = check_owner(ByteView(topic_).substr(connection.mountpoint.size()))) return refused;
   view.topic = topic_;
+  if (belongs_to_broker(connection, view.topic.substr(connection.mountpoint.size())))
+    return deny(connection, view, false);
   return std::nullopt;
 }
 
@@ -154,18 +162,21 @@ std::optional<ReasonCode> PublishHandler::rename(ClientConnection& connection, s
 std::optional<ReasonCode> PublishHandler::check_access(ClientConnection& connection, const session::MessageView& view) {
   const ByteView topic = view.topic.substr(connection.mountpoint.size());
   if (access_.may_publish(connection, topic, view.qos, view.retain)) return std::nullopt;
-  const bool disconnects = connection.access->policy()->deny_action() == security::DenyAction::disconnect;
-  const bool acknowledged = view.qos > 0 && !disconnects && connection.version() != mqtt::Version::v5;
-  context_.turn_away(DropReason::publish_denied, {connection.access->who().client_id, 1, acknowledged});
-  log_debug("publish_denied", {{"client_id", connection.access->who().client_id}, {"topic", topic}});
-  if (disconnects) {
-    // In version 3, the channel closes for each refusal, after it has acknowledged the earlier messages.
-    if (view.qos == 0 || connection.version() == mqtt::Version::v5)
-      connection.channel().kick(ReasonCode::not_authorized);
-    return ReasonCode::not_authorized;
-  }
+  return deny(connection, view, connection.access->policy()->deny_action() == security::DenyAction::disconnect);
+}
+
+/// Returns the answer to a PUBLISH for whose topic the client has no right.
+ReasonCode PublishHandler::deny(ClientConnection& connection, const session::MessageView& view, bool disconnects) {
+  const bool v5 = connection.version() == mqtt::Version::v5;
   // MQTT 3.x has no negative PUBACK, so the message is acknowledged and discarded [MQTT-3.3.5-2].
-  return connection.version() == mqtt::Version::v5 ? ReasonCode::not_authorized : ReasonCode::success;
+  const bool silent = !v5 && !disconnects;
+  context_.turn_away(DropReason::publish_denied, {connection.client->session->client_id(), 1, silent && view.qos > 0});
+  // In version 3, the channel closes for each refusal, after it has acknowledged the earlier messages.
+  if (disconnects && (v5 || view.qos == 0))
+    connection.dismiss(Cause::publish_denied, {{"topic", view.topic}});
+  else
+    connection.report(silent ? Cause::publish_dropped : Cause::publish_denied, {{"topic", view.topic}});
+  return silent ? ReasonCode::success : ReasonCode::not_authorized;
 }
 
 /// Returns the answer to a PUBLISH that is refused. A message that the broker has no way to refuse is delivered, but
@@ -173,7 +184,8 @@ std::optional<ReasonCode> PublishHandler::check_access(ClientConnection& connect
 std::optional<ReasonCode> PublishHandler::check_limits(ClientConnection& connection, session::MessageView& view) {
   if (lacks_disk(view, connection.client)) {
     context_.counters.limit_disk_full.add();
-    if (view.qos > 0 || connection.listener->reports_refusals()) return ReasonCode::quota_exceeded;
+    if (view.qos > 0 || connection.listener->reports_refusals())
+      return refuse(connection, Cause::disk_full, view.topic);
     view.retain = false;
   }
   return std::nullopt;
@@ -193,7 +205,10 @@ std::optional<ReasonCode> PublishHandler::check_retained(ClientConnection& conne
     return std::nullopt;
   }
   auto reserved = retained_.reserve(view, refusable);
-  if (!reserved && refusable) return has_codes ? mqtt::kRetainedRefusal : ReasonCode::quota_exceeded;
+  if (!reserved && refusable) {
+    const ReasonCode code = refuse(connection, Cause::retained_full, view.topic);
+    return has_codes ? mqtt::kRetainedRefusal : code;
+  }
   view.retain = reserved.has_value();
   if (reserved) place = std::move(*reserved);
   return std::nullopt;
@@ -261,7 +276,7 @@ void PublishHandler::tap_reporting(ClientConnection& connection, port::Message e
     context_.loop.post([this, key] {
       context_.counters.dropped_tap_failed.add();
       const Client* const client = context_.find_client(key);
-      if (client && client->connection) client->connection->channel().kick(ReasonCode::quota_exceeded);
+      if (client && client->connection) client->connection->dismiss(Cause::route_refused);
     });
   });
   // The success of take() may wait for a far acknowledgement. A wait for no routes ends as soon as it has its turn.

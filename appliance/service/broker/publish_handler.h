@@ -73,6 +73,7 @@ class PublishHandler {
   std::optional<mqtt::ReasonCode> rename(ClientConnection& connection, session::MessageView& view,
                                          std::optional<uint32_t>& delay);
   std::optional<mqtt::ReasonCode> check_access(ClientConnection& connection, const session::MessageView& view);
+  mqtt::ReasonCode deny(ClientConnection& connection, const session::MessageView& view, bool disconnects);
   std::optional<mqtt::ReasonCode> check_limits(ClientConnection& connection, session::MessageView& view);
   std::optional<mqtt::ReasonCode> check_retained(ClientConnection& connection, session::MessageView& view, bool delayed,
                                                  RetainedPlace& place);

@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <iterator>
 
-#include "base/log.h"
 #include "service/broker/node_indexes.h"
 #include "service/broker/worker.h"
 
@@ -49,11 +48,12 @@ bool evict(Worker& worker, const StoredQueue& queue) {
   if (queue.state == State::stuck && client->backlog().progress() != queue.progress) return false;
   if (queue.state == State::absent && (client->connection || session.detached_at() != queue.since)) return false;
   if (!client->connection && session.ends_at() && !client->due) return false;  // it is about to leave the node
-  log_warn(
-      "session_evicted_for_disk",
-      {{"client_id", session.client_id()}, {"messages", session.held()}, {"connected", client->connection != nullptr}});
+  const std::string messages = std::to_string(session.held());
   session.marks.evicted = true;
-  if (client->connection) client->connection->channel().kick(mqtt::ReasonCode::quota_exceeded);
+  if (client->connection)
+    client->connection->dismiss(Cause::evicted_for_disk, {{"messages", messages}, {"connected", "true"}});
+  else
+    report(context, *client, Cause::evicted_for_disk, {{"messages", messages}, {"connected", "false"}});
   client = context.find_client(queue.key);  // a session without expiry has ended with its connection
   if (client && client->session->durable()) worker.sessions().end(*client);
   return true;

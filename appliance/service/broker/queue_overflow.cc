@@ -3,7 +3,6 @@
 #include <memory>
 #include <utility>
 
-#include "base/log.h"
 #include "service/broker/client_connection.h"
 #include "service/broker/worker_context.h"
 
@@ -50,11 +49,11 @@ void QueueOverflow::disconnect(const session::Session& session) {
   const Client* const client = context_.find_client(session.key());
   if (!client || !client->connection) return;
   const auto reason = session.marks.evicted ? mqtt::ReasonCode::quota_exceeded : mqtt::ReasonCode::unspecified_error;
-  log_warn("subscriber_missed_messages", {{"client_id", session.client_id()}, {"reason", mqtt::name(reason)}});
   // Not from here: a fan-out may be at work.
   context_.loop.post([this, key = session.key(), id = client->connection->id(), reason] {
     const Client* const still = context_.find_client(key);
-    if (still && still->connection && still->connection->id() == id) still->connection->channel().kick(reason);
+    if (still && still->connection && still->connection->id() == id)
+      still->connection->dismiss(Cause::messages_missed, {}, reason);
   });
 }
 

@@ -4,7 +4,6 @@
 
 #include "base/guarded.h"
 #include "base/hash.h"
-#include "base/log.h"
 #include "service/broker/worker.h"
 
 namespace ph::broker {
@@ -79,8 +78,7 @@ void RoutedWills::revive(uint64_t id) {
       if (!client || !client->connection) return;
       const std::optional<session::SessionWill>& will = client->session->will();
       if (!will || will->message != message) return;
-      log_info("client_reconnected_for_birth", {{"client_id", client->session->client_id()}});
-      client->connection->channel().kick(mqtt::ReasonCode::server_busy);
+      client->connection->dismiss(Cause::birth_needed);
     });
 }
 

@@ -40,7 +40,7 @@ void SessionClaims::connect(uint64_t ticket, PendingConnect&& pending) {
   if (context_.hub)
     return context_.hub->send(LockSession{c.key, owner_text(c.owner), ticket,
                                           quota_.has_room(context_.options.quota_name(c.owner, c.client_id)),
-                                          c.clean_start, c.removal != nullptr, c.expiry > 0});
+                                          c.clean_start, c.removal != nullptr, c.expiry > 0, c.peer});
   claim(c.key, ticket);
 }
 
@@ -96,7 +96,7 @@ void SessionClaims::on(uint32_t, const ClaimGranted& m) {
 void SessionClaims::granted(uint64_t ticket, uint32_t holder) {
   if (holder == kNoWorker || holder == context_.index) return open(ticket);
   const PendingConnect& pending = connects_.at(ticket);
-  context_.mail.send(holder, RequestSession{pending.key, ticket, pending.owner, pending.clean_start});
+  context_.mail.send(holder, RequestSession{pending.key, ticket, pending.owner, {pending.peer, pending.clean_start}});
 }
 
 void SessionClaims::on(uint32_t from, const SessionDenied& m) {
@@ -115,14 +115,16 @@ void SessionClaims::refuse(uint64_t ticket, uint32_t holder) {
 /// Answers a CONNECT with an error. Returns the key of its session.
 std::string SessionClaims::refuse_client(uint64_t ticket, mqtt::ReasonCode reason) {
   const PendingConnect pending = std::move(connects_.extract(ticket).mapped());
-  if (reason == mqtt::ReasonCode::not_authorized) {
-    context_.counters.sessions_denied.add();
-    log_info("session_denied", {{"client_id", pending.client_id},
-                                {"username", pending.owner.username},
-                                {"mountpoint", pending.owner.mountpoint},
-                                {"address", pending.address}});
-  }
-  if (ClientConnection* const connection = find_connecting(ticket)) connection->channel().refuse(reason);
+  const bool foreign = reason == mqtt::ReasonCode::not_authorized;
+  if (foreign) context_.counters.sessions_denied.add();
+  ClientConnection* const connection = find_connecting(ticket);
+  if (!connection) return pending.key;
+  if (foreign)
+    connection->refuse(Cause::session_of_other_user,
+                       {{"username", pending.owner.username}, {"mountpoint", pending.owner.mountpoint}});
+  else
+    connection->refuse(reason == mqtt::ReasonCode::quota_exceeded ? Cause::sessions_full : Cause::session_unavailable,
+                       {}, reason);
   return pending.key;
 }
 
@@ -142,7 +144,7 @@ void SessionClaims::open(uint64_t ticket, bool ended_durable) {
   if (denies(client, claimant.owner, context_.loop.now())) return refuse(ticket, context_.index);
   auto node = connects_.extract(ticket);
   PendingConnect& pending = node.mapped();
-  if (client) client = sessions_.take_over(pending.key);
+  if (client) client = sessions_.take_over(pending.key, {pending.peer, pending.clean_start});
   if (client && pending.clean_start) {  // [MQTT-3.1.2-4]
     ended_durable = client->session->durable();
     sessions_.end(*client, pending.removal != nullptr);
@@ -169,7 +171,7 @@ void SessionClaims::open_new(Connects::node_type node, bool ended_durable) {
   }
   if (!room.slot) {
     (context_.counters.*room.reached).add();
-    connection.channel().refuse(mqtt::ReasonCode::quota_exceeded);
+    connection.refuse(Cause::sessions_full);
     return settle(pending.key, kNoWorker);
   }
   Client& client = sessions_.add(make_session(pending), sessions_.new_uid());
@@ -234,7 +236,7 @@ void SessionClaims::attach(PendingConnect&& pending, ClientConnection& connectio
   wills_.changed(client);
   client.connection = &connection;
   connection.client = &client;
-  std::string().swap(connection.connecting_id);  // frees its memory
+  std::string().swap(connection.visit.client_id);  // frees its memory
   context_.counters.clients.add();
   routes_.announce_online(client);
   if (context_.hub) context_.hub->report(client);
@@ -252,6 +254,7 @@ void SessionClaims::attach(PendingConnect&& pending, ClientConnection& connectio
   acceptance.mountpoint = connection.mountpoint;
   connections_.schedule_check(connection, context_.loop.now());  // keep-alive may be due before the timeout of CONNECT
   log_debug("client_connected", {{"client_id", client.session->client_id()}, {"address", connection.peer().address}});
+  sessions_.client_events().connected(connection, pending.clean_start);
   // accept() has to be last: it handles the packets that followed CONNECT, which may end the session again.
   connection.channel().accept(*client.session, acceptance, context_.loop.now());
   subscriptions_.offer_retained(connection.id(), std::move(retained));
@@ -263,9 +266,9 @@ void SessionClaims::attach(PendingConnect&& pending, ClientConnection& connectio
 void SessionClaims::on(uint32_t from, const RequestSession& m) {
   if (denies(context_.find_client(m.key), m.claimant, context_.loop.now()))
     return context_.mail.send(from, SessionDenied{m.ticket});
-  Client* client = sessions_.take_over(m.key);
+  Client* client = sessions_.take_over(m.key, m.successor);
   bool ended_durable = false;
-  if (client && m.clean_start) {
+  if (client && m.successor.clean_start) {
     ended_durable = client->session->durable();
     sessions_.end(*client);
     client = nullptr;
@@ -377,7 +380,7 @@ size_t SessionClaims::remove(const port::SessionChoice& choice, const std::share
     pending.client_id = client->session->client_id();
     pending.owner = client->session->owner();
     pending.removal = done;
-    if (client->connection) client->connection->channel().kick(mqtt::ReasonCode::administrative_action);
+    if (client->connection) client->connection->dismiss(Cause::session_removed);
     connect(connections_.next_id(), std::move(pending));
   }
   return keys.size();

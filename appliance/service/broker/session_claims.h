@@ -29,6 +29,7 @@ struct PendingConnect {
   std::string key;  // session::session_key()
   session::Owner owner;
   std::string address;    // network that the client comes from
+  std::string peer;       // its address with the port
   bool assigned = false;  // the broker chose the client id
   bool clean_start = true;
   bool bridge = false;  // mqtt::Connect::bridge

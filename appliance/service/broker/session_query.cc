@@ -28,9 +28,8 @@ void evict_clients(Worker& worker, uint64_t count) {
     if (chosen.size() == count) break;
     if (connection->channel().open()) chosen.push_back(connection.get());
   }
-  const std::string server_reference = worker.context().redirect.value_or("");
   worker.context().counters.redirected.add(chosen.size());
-  for (ClientConnection* c : chosen) c->channel().kick(mqtt::ReasonCode::use_another_server, server_reference);
+  for (ClientConnection* c : chosen) c->dismiss(Cause::redirected);
 }
 
 std::vector<ClientConnection*> connections_of(Worker& worker, const std::string& client_id) {
@@ -136,7 +135,7 @@ void SessionQuery::disconnect(const std::string& client_id, std::function<void(u
       [client_id](Worker& worker, const std::shared_ptr<void>&) {
         const auto open =
             connections_of(worker, client_id);  // first all of them, because a session may end with its connection
-        for (ClientConnection* c : open) c->channel().kick(mqtt::ReasonCode::administrative_action);
+        for (ClientConnection* c : open) c->dismiss(Cause::kicked);
         return open.size();
       },
       std::move(answer));

@@ -43,7 +43,7 @@ void SessionTransfers::on(const ExportSession& m) {
   Client* client = context_.find_client(m.key);
   const bool only_will = client && client->only_will();
   if (client && (m.superseded || (only_will && m.ends))) wills_.discard(*client);
-  if (!only_will) client = sessions_.take_over(m.key);
+  if (!only_will) client = sessions_.take_over(m.key, m.successor);
   if (client && m.ends)
     sessions_.end(*client);
   else if (client)

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 
-#include "base/log.h"
 #include "base/release_features.h"
 #include "core/session/gateway_session.h"
 
@@ -33,6 +32,7 @@ Sessions::Sessions(WorkerContext& context, Connections& connections, RouteReplic
       routes_(routes),
       loads_(router.loads()),
       backlogs_(context, routes, events, router),
+      client_events_(context, routes, router),
       acks_(acks),
       events_(events),
       offers_(offers),
@@ -65,11 +65,13 @@ void Sessions::set_budget(Client& client) {
   client.filters.move_to(session::memory_of(client.budget));
 }
 
-Client* Sessions::take_over(const std::string& key) {
+Client* Sessions::take_over(const std::string& key, const Successor& by) {
   Client* client = context_.find_client(key);
   if (client && client->connection) {
     context_.counters.takeovers.add();
-    client->connection->channel().kick(mqtt::ReasonCode::session_taken_over);  // [MQTT-3.1.4-3]
+    client->connection->visit.discarded = by.clean_start;
+    const ByteView address = by.address.empty() ? ByteView("unknown") : ByteView(by.address);
+    client->connection->dismiss(Cause::session_taken_over, {{"new_address", address}});  // [MQTT-3.1.4-3]
     client = context_.find_client(key);  // a session without expiry has ended with its connection
   }
   if (!client) return nullptr;
@@ -122,7 +124,7 @@ void Sessions::evict(Client& client) {
   PH_ASSERT(!client.connection, "a session in use is never displaced");
   if (!evicts_messages() && !client.session->vacant()) return client.quota.withdraw();
   context_.counters.sessions_evicted.add();
-  log_debug("session_evicted", {{"client_id", client.session->client_id()}});
+  report(context_, client, Cause::evicted_for_session);
   end_for(client, DropReason::session_evicted);
 }
 

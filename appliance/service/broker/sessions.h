@@ -11,6 +11,7 @@
 #include <utility>
 
 #include "core/session/channel.h"
+#include "service/broker/client_events.h"
 #include "service/broker/connections.h"
 #include "service/broker/event_delivery.h"
 #include "service/broker/group_backlogs.h"
@@ -28,13 +29,14 @@ class Sessions {
            const NodeIndexes& indexes);
 
   GroupBacklogs& backlogs() { return backlogs_; }
+  ClientEvents& client_events() { return client_events_; }
   uint64_t new_uid();
   Client& add(std::unique_ptr<session::Session> session, uint64_t uid);
   /// Charges the session, and everything that belongs to it, to its owner.
   void set_budget(Client& client);
   /// Returns the session for a new connection: disconnects the present one, and ends the session if it has expired.
   /// Returns null if there is no session any more.
-  Client* take_over(const std::string& key);
+  Client* take_over(const std::string& key, const Successor& by);
   /// Removes the session from this worker. `to`: the worker that it moves to; kNoWorker if it ends.
   std::unique_ptr<session::Session> extract(Client& client, uint32_t to);
   /// Ends the session: publishes its will, and gives the messages of its shared groups to other members.
@@ -84,6 +86,7 @@ class Sessions {
   RouteReplica& routes_;
   MemberLoads& loads_;
   GroupBacklogs backlogs_;
+  ClientEvents client_events_;
   DurableAcks& acks_;
   EventDelivery& events_;
   RetainedOffers& offers_;

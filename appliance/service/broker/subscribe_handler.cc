@@ -4,7 +4,6 @@
 #include <map>
 #include <utility>
 
-#include "base/log.h"
 #include "codec/mqtt/text.h"
 #include "core/mqtt_topics/level_tree.h"
 
@@ -24,6 +23,14 @@ uint64_t filter_cost(ByteView filter) {
 /// Returns whether a subscription gets retained messages [MQTT-3.3.1-9 .. 11]; those of shared groups do not.
 bool gets_retained(uint8_t handling, bool fresh, ByteView filter) {
   return (handling == 0 || (handling == 1 && fresh)) && !mqtt::shared_filter(filter);
+}
+
+/// Logs a refused filter. `early`: it was refused before SubscribeHandler::subscribe().
+void report_refusal(const ClientConnection& connection, ByteView filter, ReasonCode code, bool early) {
+  Cause cause = early ? Cause::filter_exclusive : Cause::subscriptions_full;
+  if (code == ReasonCode::not_authorized) cause = Cause::subscription_denied;
+  if (code == ReasonCode::topic_filter_invalid) cause = Cause::filter_too_deep;
+  connection.report(cause, {{"filter", filter}});
 }
 
 }  // namespace
@@ -48,7 +55,6 @@ void SubscribeHandler::on_subscribe(ClientConnection& connection, const mqtt::Su
     const std::string& inner = mounted ? without_mountpoint : row.filter;
     if (!access_.may_subscribe(connection, inner, f.qos)) {
       context_.counters.subscribe_denied.add();
-      log_debug("subscribe_denied", {{"client_id", connection.access->who().client_id}, {"filter", inner}});
       row.refused = ReasonCode::not_authorized;
     }
     pending->rows.push_back(std::move(row));
@@ -91,6 +97,7 @@ void SubscribeHandler::subscribe_all(PendingSubscribe& pending) {
     const Subscribed result = row.refused ? Subscribed{*row.refused} : subscribe(client, filter, pending.id);
     reasons.push_back(result.reason);
     if (is_error(result.reason)) {
+      report_refusal(*connection, row.filter, result.reason, row.refused.has_value());
       give_back(row, pending.uid);
       continue;
     }
@@ -198,7 +205,10 @@ std::vector<std::string> SubscribeHandler::auto_subscribe(ClientConnection& conn
     const auto handling = static_cast<uint8_t>(a.retain_handling);
     const Subscribed result = subscribe(
         *connection.client, {filter, static_cast<uint8_t>(a.qos), a.no_local, a.retain_as_published, handling}, 0);
-    if (is_error(result.reason)) continue;
+    if (is_error(result.reason)) {
+      report_refusal(connection, filter, result.reason, false);
+      continue;
+    }
     store(*connection.client, *result.place);
     if (gets_retained(handling, result.fresh, filter)) retained.push_back(filter);
     granted.push_back(filter);
@@ -328,7 +338,7 @@ bool SubscribeHandler::apply_rules(Client& client) {
     const Standing standing =
         connection ? access_.standing(*connection, it->first, it->second.qos) : access_.standing(client, it->first);
     if (standing == Standing::narrowed && !was_narrowed)
-      log_warn("subscription_narrowed", {{"client_id", client.session->client_id()}, {"filter", it->first}});
+      report(context_, client, Cause::subscription_narrowed, {{"filter", it->first}});
     client.narrowed = client.narrowed || standing == Standing::narrowed;
     if (standing == Standing::whole || standing == Standing::narrowed) {
       ++it;
@@ -336,7 +346,7 @@ bool SubscribeHandler::apply_rules(Client& client) {
     }
     cut_off = cut_off || standing == Standing::cut_off;
     context_.counters.subscribe_denied.add();
-    log_warn("subscription_denied", {{"client_id", client.session->client_id()}, {"filter", it->first}});
+    report(context_, client, Cause::subscription_denied, {{"filter", it->first}});
     it = unsubscribe(client, it);
   }
   return cut_off;
@@ -348,9 +358,9 @@ void SubscribeHandler::on(const ExclusiveRevoked& m) {
   auto& subscriptions = client->session->subscriptions();
   const auto it = subscriptions.find("$exclusive/" + m.filter);
   if (it == subscriptions.end()) return;
-  log_warn("exclusive_subscription_revoked", {{"client_id", client->session->client_id()}, {"filter", m.filter}});
   unsubscribe(*client, it);
-  if (client->connection) client->connection->channel().kick(ReasonCode::quota_exceeded);
+  if (client->connection) return client->connection->dismiss(Cause::exclusive_revoked, {{"filter", m.filter}});
+  report(context_, *client, Cause::exclusive_revoked, {{"filter", m.filter}});
 }
 
 // --- sessions from another worker or from the store

@@ -6,7 +6,6 @@
 #include <string>
 #include <utility>
 
-#include "base/log.h"
 #include "service/broker/client_connection.h"
 
 namespace ph::broker {
@@ -72,12 +71,11 @@ void close_gap(const SubscriptionGap& gap, WorkerContext& context, Connections& 
   const Affected affected =
       gap.missed->topics.empty() ? find_on_any_topic(gap, connections) : find_by_topics(gap, connections, routes);
   if (affected.connections.empty()) return;
-  log_warn("cluster_subscribers_disconnected", {{"peer", gap.node}, {"clients", affected.connections.size()}});
   context.hub->state.gap_disconnects += affected.connections.size();
   context.turn_away(DropReason::peer_subscription_unknown, {gap.node, affected.uncounted});
   for (const uint64_t id : affected.connections)
     if (ClientConnection* const connection = connections.find(id))
-      connection->channel().kick(mqtt::ReasonCode::unspecified_error);
+      connection->dismiss(Cause::messages_missed, {{"peer", gap.node}});
 }
 
 }  // namespace ph::broker

@@ -101,8 +101,8 @@ TEST_P(Topics, rules_rewrite_publishes_and_subscriptions) {
 TEST_P(Topics, no_rule_makes_a_publish_one_of_the_brokers_own) {
   options.rewrites = {{topics::RewriteRule::On::both, "old/+/#", "{1}/{2}"}};
   MqttClient& s = connect("id=s");
-  say(s, "subscribe id=1 filter=$SYS/#:0 filter=old/x/#:0");
   MqttClient& p = connect("id=p");
+  say(s, "subscribe id=1 filter=$SYS/#:0 filter=old/x/#:0");
   EXPECT_THAT(say(p, "publish topic=old/$SYS/brokers/version qos=1 id=1 payload=forged retain"),
               ElementsAre("puback id=1 reason=not_authorized"));
   EXPECT_THAT(say(p, "publish topic=old/x/y qos=1 id=2 payload=good"), ElementsAre("puback id=2"));

@@ -2,8 +2,6 @@
 
 #include <utility>
 
-#include "base/log.h"
-
 namespace ph::broker {
 namespace {
 
@@ -109,7 +107,7 @@ void Wills::publish(Client& client) {
   if ((client.durable || stored) && context_.hub && context_.hub->state.discarding) return;
   if (!access_.may_publish_will(client, *will->message)) {
     context_.counters.publish_denied.add();
-    return log_info("will_denied", {{"client_id", client.session->client_id()}, {"topic", will->message->topic}});
+    return report(context_, client, Cause::will_denied, {{"topic", will->message->topic}});
   }
   auto message = std::make_shared<session::Message>(*will->message);
   if (context_.durable) message->number = context_.durable->next();

@@ -54,6 +54,7 @@ void Worker::connect(const std::vector<std::unique_ptr<Worker>>& workers) {
     context_.counters_of_all.push_back(&w->context_.counters);
   }
   context_.mail.connect(std::move(mail));
+  context_.client_log = workers.front()->context_.client_log;
   acks_.set_workers(workers.size());
   router_.set_workers(workers.size());
 }
@@ -72,7 +73,10 @@ void Worker::dismiss_clients_with_wills() {
   for (const auto& [id, connection] : connections_.all()) {
     const Client* const client = connection->client;
     if (client && client->session->will() && !(context_.hub && client->durable))
-      connection->channel().kick(mqtt::ReasonCode::server_shutting_down);
+      connection->dismiss(Cause::server_shutting_down);
+    // The other clients stay a moment longer, but after that their events would reach no subscriber and no route.
+    ClientEvents& events = sessions_.client_events();
+    events.publish(events.disconnected(*connection, {.reason = mqtt::ReasonCode::server_shutting_down}));
   }
 }
 
@@ -82,8 +86,7 @@ void Worker::stop() {
   ticker_->cancel();
   overload_.stop();
   sys_.stop();
-  for (const auto& [id, connection] : connections_.all())
-    connection->channel().kick(mqtt::ReasonCode::server_shutting_down);
+  for (const auto& [id, connection] : connections_.all()) connection->dismiss(Cause::server_shutting_down);
   sessions_.record_uptime();
   context_.mail.push();
 }
@@ -215,7 +218,7 @@ void Worker::on(const DiscardJournal& m) {
     // The successor publishes a stored will, so its client has to announce itself again.
     if (!client || client->session->uid() != 0 || client->durable || client->will.stored ||
         client->session->is_taking(1))
-      connection->channel().kick(mqtt::ReasonCode::server_busy);
+      connection->dismiss(Cause::failed_over);
   }
   std::vector<Client*> ended;
   for (const auto& [key, client] : context_.clients)

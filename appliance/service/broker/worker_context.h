@@ -16,6 +16,7 @@
 #include "port/loop.h"
 #include "port/message_sink.h"
 #include "service/broker/client.h"
+#include "service/broker/client_log.h"
 #include "service/broker/command_refusals.h"
 #include "service/broker/durable_sessions.h"
 #include "service/broker/hub_link.h"
@@ -60,6 +61,10 @@ struct WorkerContext {
   void turn_away(session::SessionDrop why, const DroppedMessages& messages) {
     sessions.book.turn_away(counters, why, messages);
   }
+  /// Logs a decision against a client. ClientConnection and report() have shorter ways.
+  void log(Cause cause, ClientLog::Subject who, Notes notes = {}) const {
+    client_log->write(cause, who, notes, loop.now());
+  }
   /// Returns null if this worker does not have the session.
   Client* find_client(const std::string& key) const {
     const auto it = clients.find(key);
@@ -100,8 +105,9 @@ struct WorkerContext {
   UserBudgets& budgets;         // of all workers
   WorkerMail mail;
   TopicNames names;
-  std::unique_ptr<DurableSessions> durable;  // null: sessions end with the process
-  std::unique_ptr<HubLink> hub;              // null: the node is in no cluster
+  std::unique_ptr<DurableSessions> durable;                               // null: sessions end with the process
+  std::unique_ptr<HubLink> hub;                                           // null: the node is in no cluster
+  std::shared_ptr<ClientLog> client_log = std::make_shared<ClientLog>();  // that of the first worker, once connected
   session::SessionContext sessions;
   session::Counters& counters = sessions.counters;
   DropBook commands{MessageHolder::commands, options.drops};  // between the sessions of gateways and their links

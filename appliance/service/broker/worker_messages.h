@@ -113,7 +113,7 @@ struct RequestSession {
   std::string key;
   uint64_t ticket = 0;
   session::Owner claimant;
-  bool clean_start = false;
+  Successor successor;
 };
 /// The session belongs to another owner.
 struct SessionDenied {

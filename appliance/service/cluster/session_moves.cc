@@ -142,8 +142,11 @@ void SessionMoves::advance(const std::string& key) {
     operations.claimed.reset();
     forwarder_.set_locked(key, true);
     const bool knows_sent = local.uid > first_uid_ && !uncertain_.contains(local.uid);
-    return context_.mail.send(local.worker, broker::ExportSession{key, due->claim.clean_start || !local.durable,
-                                                                  due->superseded, knows_sent});
+    return context_.mail.send(local.worker, broker::ExportSession{key,
+                                                                  due->claim.clean_start || !local.durable,
+                                                                  due->superseded,
+                                                                  knows_sent,
+                                                                  {due->claim.address, due->claim.clean_start}});
   }
   begin_connect(key, operations);
   if (!due && operations.running.index() == 0 && operations.connects.empty()) keys_.erase(it);
@@ -271,7 +274,8 @@ std::optional<ReasonCode> SessionMoves::decide(Connect& connect) {
       (connect.claimed_stamp != at.stamp || now - connect.claimed_at >= kMoveRetry)) {
     connect.claimed_stamp = at.stamp;
     connect.claimed_at = now;
-    context_.send(at.node, peer::Claim{request.key, at.stamp, next_stamp(request.key), request.clean_start});
+    context_.send(at.node,
+                  peer::Claim{request.key, at.stamp, next_stamp(request.key), request.clean_start, request.address});
   }
   if (request.clean_start || !at.row->durable) return after(up ? kTakeoverTimeout : 0s, ReasonCode::success);
   if ((!down || replicated) && waited < kMoveTimeout) return std::nullopt;
@@ -310,9 +314,11 @@ std::optional<SessionMoves::Export> SessionMoves::due_export(const std::string& 
   // After a clean start, other nodes drop the messages of the older session. It ends even if the node of the clean
   // start is away, because its client would otherwise get session present 1 for a session with a gap.
   const bool ended = latest.row->clean_stamp > local->stamp;
-  if (reachable || (ended && context_.shared.ready))
-    return Export{ended ? kSelf : latest.node, {key, local->stamp, latest.stamp, ended}, true};
   const std::optional<Export>& claimed = operations.claimed;
+  if (reachable || (ended && context_.shared.ready))
+    return Export{ended ? kSelf : latest.node,
+                  {key, local->stamp, latest.stamp, ended, claimed ? claimed->claim.address : std::string()},
+                  true};
   const bool valid = claimed && claimed->claim.stamp == local->stamp;
   return valid && (claimed->to == kSelf || context_.peers[claimed->to].up()) ? claimed : std::nullopt;
 }
