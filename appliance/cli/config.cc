@@ -58,6 +58,7 @@ std::string read_options(const host::HelperRequest& request, host::ChangeOptions
   out.base = number_argument(request, "base");
   out.queues = {list_argument(request, "moves"), list_argument(request, "drops")};
   out.restore_credentials = request.flag("restore_credentials");
+  out.refuses_absent_addresses = request.action == "config-apply" && !request.flag("force");
   return read_confirm(request.text("confirm"), out);
 }
 
@@ -91,7 +92,7 @@ host::HelperAnswer confirmed_by_install(const std::string& path) {
 
 struct ConfigOptions {
   std::string config, file = "-", confirm, name;
-  bool no_confirm = false, json = false, boot = false, local = false, restore_credentials = false;
+  bool no_confirm = false, json = false, boot = false, local = false, restore_credentials = false, force = false;
   std::optional<uint64_t> base, revision;
   std::optional<uint32_t> after;  // seconds
   std::vector<std::string> moves, drops;
@@ -102,6 +103,7 @@ json::object arguments_of(const ConfigOptions& o) {
   json::object out;
   if (o.local) out["local"] = true;
   if (o.restore_credentials) out["restore_credentials"] = true;
+  if (o.force) out["force"] = true;
   if (!o.name.empty()) out["name"] = o.name;
   if (o.base) out["base"] = *o.base;
   if (o.revision) out["revision"] = *o.revision;
@@ -160,6 +162,7 @@ void add_changes(CLI::App& config, const SharedConfigOptions& o, int& code) {
   apply->add_option(
       "FILE", o->file,
       "configuration, or a tar archive with it and files that it names; default: standard input, with --confirm 5m");
+  apply->add_flag("--force", o->force, "also add an address to listen at that this machine does not have now");
   add_change_options(*apply, o);
   apply->callback([o, &code] {
     if (o->file == "-" && !o->no_confirm && o->confirm.empty()) o->confirm = kConfirmDefault;

@@ -17,6 +17,7 @@
 #include "io/config_file.h"
 #include "io/descriptor_limit.h"
 #include "io/encryption.h"
+#include "io/listen_faults.h"
 #include "io/spare_space.h"
 #include "node/drops.h"
 #include "node/status.h"
@@ -123,6 +124,8 @@ node::MachineFacts Monitor::facts() const {
     out.store_findings.push_back({finding.code, "store", finding.detail});
   for (const auto& loop : parts_.worker_loops) out.accept_pauses += loop->counters().accept_pauses.get();
   if (add_config_alarms_) add_config_alarms_(out.of_configuration);
+  for (const auto& [address, reason] : io::listen_faults())
+    out.of_configuration.push_back({"listener_waits", address, reason + "; the rest of the node runs"});
   if (std::error_code denied; io::is_appliance() && std::filesystem::exists(host::kMoved, denied))
     out.of_configuration.push_back(
         {"machine_moved", "disk", "the old medium has started instead of the installed disk"});

@@ -12,9 +12,10 @@
 #include <filesystem>
 #include <map>
 #include <optional>
+#include <set>
 
 #include "core/settings/paths.h"
-#include "io/resolver.h"
+#include "io/listen_address.h"
 #include "port/network.h"
 
 namespace ph::io {
@@ -137,21 +138,24 @@ class PlaceCheck {
   void address() {
     const auto at = port::parse_endpoint(at_->text);
     if (!at || at->host.empty()) return;  // reported before, or all addresses
-    std::vector<boost::asio::ip::address> candidates;
     boost::system::error_code no_number;
-    const auto number = boost::asio::ip::make_address(at->host, no_number);
-    if (no_number) {
-      auto found = look_up(at->host);
-      if (!found) return add(Severity::error, found.error().detail);
-      candidates = std::move(*found);
-    } else {
-      candidates.push_back(number);
-    }
-    int why = EADDRNOTAVAIL;
-    for (const auto& candidate : candidates)
-      if ((why = bind_fault({candidate, 0})) == 0) return listens({candidate, at->port}, static_cast<bool>(no_number));
-    add(Severity::error, at->host + " is no address of this machine: " + std::strerror(why),
-        "to listen at all its addresses write \"*:" + std::to_string(at->port) + "\"");
+    (void)boost::asio::ip::make_address(at->host, no_number);
+    const auto addresses = listen_addresses(at->host);
+    if (!addresses || std::ranges::none_of(*addresses, is_own_address))
+      return add(Severity::warning, absence_text(at->host, addresses),
+                 "the node would wait for it; to listen at all addresses write \"*:" + std::to_string(at->port) + "\"");
+    const size_t before = outcome_.diagnostics.size();
+    for (const auto& address : without_ceded(*addresses, *at))
+      if (outcome_.diagnostics.size() == before) listens({address, at->port}, static_cast<bool>(no_number));
+  }
+  /// Among MQTT listeners, `localhost` leaves one address to a listener that has its number (node/broker_options.cc).
+  Addresses without_ceded(const Addresses& all, const port::Endpoint& at) const {
+    if (at.host != "localhost" || at_->key != "listener.bind") return all;
+    Addresses kept = all;
+    for (const NamedPlace& other : outcome_.places)
+      if (const auto its = port::parse_endpoint(other.text); its && other.key == at_->key && its->port == at.port)
+        std::erase_if(kept, [&](const auto& address) { return address.to_string() == its->host; });
+    return kept.empty() ? all : kept;
   }
   /// errno of binding a socket there, which is given back at once.
   static int bind_fault(const tcp::endpoint& to) {
@@ -186,6 +190,22 @@ class PlaceCheck {
 void check_places(settings::Outcome& outcome) {
   PlaceCheck(outcome).run();
   std::ranges::stable_sort(outcome.diagnostics, {}, &Diagnostic::place);
+}
+
+std::vector<std::string> added_absent_addresses(const settings::Outcome& before, const settings::Outcome& after) {
+  std::set<std::string> known;
+  for (const NamedPlace& place : before.places)
+    if (const auto at = port::parse_endpoint(place.text); at && place.kind == PlaceKind::address)
+      known.insert(at->host);
+  std::vector<std::string> out;
+  for (const NamedPlace& place : after.places) {
+    const auto at = port::parse_endpoint(place.text);
+    if (!at || place.kind != PlaceKind::address || !known.insert(at->host).second) continue;
+    if (const auto addresses = listen_addresses(at->host);
+        !addresses || std::ranges::none_of(*addresses, is_own_address))
+      out.push_back("`" + place.key + "`: " + absence_text(at->host, addresses));
+  }
+  return out;
 }
 
 }  // namespace ph::io

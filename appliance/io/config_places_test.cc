@@ -97,10 +97,11 @@ TEST_F(ConfigPlaces, addresses_are_this_machines) {
   for (const char* good : {"127.0.0.1:1883", "0.0.0.0:1883", "*:1883", "localhost:1883", "127.0.0.1:0"})
     EXPECT_EQ(bind(good), "") << good;
   EXPECT_THAT(bind("192.0.2.1:1883"),
-              HasSubstr("f:2:8: error: `listener.bind`: 192.0.2.1 is no address of this machine"));
+              HasSubstr("f:2:8: warning: `listener.bind`: 192.0.2.1 is no address of this machine"));
   EXPECT_THAT(bind("[2001:db8::1]:1883"),
-              HasSubstr("error: `listener.bind`: 2001:db8::1 is no address of this machine"));
-  EXPECT_THAT(bind("no-such-host.invalid:1883"), HasSubstr("error: `listener.bind`: no-such-host.invalid"));
+              HasSubstr("warning: `listener.bind`: 2001:db8::1 is no address of this machine"));
+  EXPECT_THAT(bind("no-such-host.invalid:1883"),
+              HasSubstr("warning: `listener.bind`: cannot resolve no-such-host.invalid"));
 }
 
 TEST_F(ConfigPlaces, a_name_and_its_address_are_one) {
@@ -116,7 +117,7 @@ TEST_F(ConfigPlaces, everything_is_told_at_once_and_in_order) {
       "\"\n[[listener]]\nbind = \"192.0.2.1:1\"\ntls = false\n[[listener]]\nbind = \"198.51.100.1:1\"\ntls = false\n";
   const std::string all = said(text);
   size_t at = 0;
-  for (const char* place : {"f:2:12: error: ", "f:4:10: error: ", "f:6:8: error: ", "f:9:8: error: "}) {
+  for (const char* place : {"f:2:12: error: ", "f:4:10: error: ", "f:6:8: warning: ", "f:9:8: warning: "}) {
     at = all.find(place, at);
     ASSERT_NE(at, all.npos) << place << all;
   }

@@ -1,4 +1,4 @@
-// A UDP socket of one loop. Internal to this room.
+// The UDP sockets of one loop for an address (listen_address.h). Internal to this room.
 #pragma once
 
 #include <memory>

@@ -20,8 +20,8 @@
 #include "io/clock.h"
 #include "io/descriptor_limit.h"
 #include "io/input_watch.h"
+#include "io/listen_address.h"
 #include "io/net_error.h"
-#include "io/resolver.h"
 #include "io/socket.h"
 #include "io/socket_address.h"
 #include "io/tcp_info.h"
@@ -30,7 +30,6 @@ namespace ph::io {
 namespace {
 
 using asio::ip::tcp;
-using boost::system::error_code;
 
 constexpr int kBacklog = 4096;
 constexpr int kBindAttempts = 6;
@@ -54,18 +53,12 @@ class Acceptor final : public std::enable_shared_from_this<Acceptor> {
 
   /// Returns 0 or errno.
   int start() { return socket_.start(); }
+  int descriptor() const { return socket_.descriptor(); }
 
   void stop() {
-    state_->stopped = true;
-    if (state_->admission) state_->admission->stop();
     socket_.close();
     pause_.cancel();
     path_.reset();
-  }
-
-  void set_options(port::ListenOptions options) {
-    options.live = state_->options.live;  // each open connection has counted there
-    state_->options = std::move(options);
   }
 
   const port::Endpoint& local() const { return local_; }
@@ -147,29 +140,24 @@ class Acceptor final : public std::enable_shared_from_this<Acceptor> {
   Instant told_at_{};               // of a pause
 };
 
-class IoListener final : public port::Listener {
+class AcceptingSocket final : public BoundSocket {
  public:
-  explicit IoListener(std::shared_ptr<Acceptor> acceptor) : acceptor_(std::move(acceptor)) {}
-  ~IoListener() override { acceptor_->stop(); }
-  port::Endpoint local() const override { return acceptor_->local(); }
-  void set_options(port::ListenOptions options) override { acceptor_->set_options(std::move(options)); }
+  explicit AcceptingSocket(std::shared_ptr<Acceptor> acceptor) : acceptor_(std::move(acceptor)) {}
+  ~AcceptingSocket() override { acceptor_->stop(); }
+  int descriptor() const override { return acceptor_->descriptor(); }
 
  private:
-  std::shared_ptr<Acceptor> acceptor_;
+  const std::shared_ptr<Acceptor> acceptor_;
 };
 
 /// A bound address without a queue for connections.
-class ReservedAddress final : public port::Listener {
+class ReservedSocket final : public BoundSocket {
  public:
-  explicit ReservedAddress(int descriptor) : descriptor_(descriptor) {
-    if (const auto own = end_of(descriptor, ::getsockname)) local_ = {own->address().to_string(), own->port()};
-  }
-  ~ReservedAddress() override { ::close(descriptor_); }
-  port::Endpoint local() const override { return local_; }
+  explicit ReservedSocket(int descriptor) : descriptor_(descriptor) {}
+  int descriptor() const override { return descriptor_.get(); }
 
  private:
-  const int descriptor_;
-  port::Endpoint local_;
+  const Descriptor descriptor_;
 };
 
 /// `shared`: other sockets of this process can listen at the address. `shared_later`: only those that are opened later.
@@ -191,10 +179,10 @@ std::expected<int, int> bind_first(const tcp::endpoint& at) {
 
 /// Two that begin to listen at one moment both fail: to each the other seems to listen already. So a port in use is
 /// tried again after a moment of random length, a few times.
-std::expected<int, int> bind_patiently(const tcp::endpoint& at, Binding how, Random& random) {
+std::expected<int, int> bind_patiently(const tcp::endpoint& at, Binding how, int attempts, Random& random) {
   for (int attempt = 1;; ++attempt) {
     auto descriptor = how == Binding::shared ? bind_first(at) : bind_listen(at, how);
-    if (descriptor || descriptor.error() != EADDRINUSE || attempt == kBindAttempts) return descriptor;
+    if (descriptor || descriptor.error() != EADDRINUSE || attempt == attempts) return descriptor;
     std::this_thread::sleep_for(random.jitter(kBindPause * attempt));
   }
 }
@@ -245,6 +233,7 @@ std::expected<int, int> bind_listen(const tcp::endpoint& at, Binding how) {
   if (descriptor < 0) return std::unexpected(errno);
   int on = 1;
   int off = 0;
+  permit_absent_address(descriptor);
   bool ok = ::setsockopt(descriptor, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on) == 0;
   if (how == Binding::shared || how == Binding::reserved_beside)
     ok = ok && ::setsockopt(descriptor, SOL_SOCKET, SO_REUSEPORT, &on, sizeof on) == 0;
@@ -265,61 +254,85 @@ bool has_syn_cookies() {
   return std::ifstream("/proc/sys/net/ipv4/tcp_syncookies").get() != '0';
 }
 
-/// Begins to accept at a listening socket.
-Result<std::unique_ptr<port::Listener>> accept_at(LoopState& loop, int descriptor, const port::Endpoint& at,
-                                                  port::ListenOptions options, port::AcceptFn accept) {
-  // Also if it is off: an inherited socket may have the option from an earlier listener.
-  const int defer_seconds = options.defer_accept && has_syn_cookies() ? 1 : 0;
-  if (!at.is_local())
-    (void)::setsockopt(descriptor, IPPROTO_TCP, TCP_DEFER_ACCEPT, &defer_seconds, sizeof defer_seconds);
-  auto state = std::make_shared<ListenerState>();
-  state->options = std::move(options);
-  if (!state->options.live) state->options.live = std::make_shared<std::atomic<size_t>>(0);
-  state->accept = std::move(accept);
-  if (state->options.accepts_a_second > 0) state->admission = std::make_unique<Admission>(loop, state->options);
-  auto acceptor = std::make_shared<Acceptor>(loop, descriptor, at, std::move(state));
-  if (const int os_error = acceptor->start(); os_error != 0)
-    return std::unexpected(net_error(at.to_string(), os_error));
-  return std::make_unique<IoListener>(std::move(acceptor));
-}
+using Opened = std::expected<std::unique_ptr<BoundSocket>, int>;
+
+/// The sockets of all its addresses share the limits, the pace and the accept function.
+class IoListener final : public port::Listener {
+ public:
+  IoListener(LoopState& loop, port::ListenOptions options, port::AcceptFn accept) : loop_(loop) {
+    state_->options = std::move(options);
+    if (!state_->options.live) state_->options.live = std::make_shared<std::atomic<size_t>>(0);
+    state_->accept = std::move(accept);
+    if (state_->options.accepts_a_second > 0) state_->admission = std::make_unique<Admission>(loop, state_->options);
+  }
+  ~IoListener() override {
+    state_->stopped = true;
+    if (state_->admission) state_->admission->stop();
+  }
+
+  Result<> listen_at_path(const port::Endpoint& at) {
+    PH_ASSIGN(const int descriptor, listen_local(at.host));
+    Opened socket = accept_at(descriptor, at);
+    if (!socket) return std::unexpected(net_error(at.to_string(), socket.error()));
+    unix_socket_ = std::move(*socket);
+    local_ = at;
+    return {};
+  }
+
+  Result<> listen_at_address(const port::Endpoint& at) {
+    address_ = std::make_unique<ListenAddress>(loop_, at, ListenAddress::Transport::tcp,
+                                               std::bind_front(&IoListener::open, this));
+    PH_TRY(address_->bind());
+    if (!state_->options.reserves) address_->follow();
+    local_ = address_->local();
+    return {};
+  }
+
+  port::Endpoint local() const override { return local_; }
+  void set_options(port::ListenOptions options) override {
+    options.live = state_->options.live;  // each open connection has counted there
+    state_->options = std::move(options);
+  }
+
+ private:
+  Opened open(const ListenAddress::Opening& opening) {
+    const port::ListenOptions& options = state_->options;
+    const Binding reserved = options.joins ? Binding::reserved_beside : Binding::reserved;
+    const Binding how = options.reserves ? reserved : options.reuse_port ? Binding::shared : Binding::alone;
+    // If no worker has an address of a name, a stranger may have it, and must not be joined.
+    const bool joins = options.reserves ? options.joins : opening.held.value_or(options.joins);
+    const auto descriptor = joins || opening.at.port() == 0
+                                ? bind_listen(opening.at, how)
+                                : bind_patiently(opening.at, how, opening.late ? 1 : kBindAttempts, loop_.random);
+    if (!descriptor) return std::unexpected(descriptor.error());
+    if (options.reserves) return std::make_unique<ReservedSocket>(*descriptor);
+    // Also if it is off: an inherited socket may have the option from an earlier listener.
+    const int defer_seconds = options.defer_accept && has_syn_cookies() ? 1 : 0;
+    (void)::setsockopt(*descriptor, IPPROTO_TCP, TCP_DEFER_ACCEPT, &defer_seconds, sizeof defer_seconds);
+    return accept_at(*descriptor, {});
+  }
+
+  /// Begins to accept at a listening socket. `path`: of a Unix socket; empty for TCP.
+  Opened accept_at(int descriptor, const port::Endpoint& path) {
+    auto acceptor = std::make_shared<Acceptor>(loop_, descriptor, path, state_);
+    if (const int os_error = acceptor->start(); os_error != 0) return std::unexpected(os_error);
+    return std::make_unique<AcceptingSocket>(std::move(acceptor));
+  }
+
+  LoopState& loop_;
+  const std::shared_ptr<ListenerState> state_ = std::make_shared<ListenerState>();
+  std::unique_ptr<ListenAddress> address_;  // one of these two is null
+  std::unique_ptr<BoundSocket> unix_socket_;
+  port::Endpoint local_;
+};
 
 }  // namespace
 
-Result<std::vector<tcp::endpoint>> listen_candidates(const port::Endpoint& at) {
-  if (at.host.empty())
-    return std::vector<tcp::endpoint>{{asio::ip::address_v6::any(), at.port}, {asio::ip::address_v4::any(), at.port}};
-  error_code failed;
-  auto address = asio::ip::make_address(at.host, failed);
-  if (!failed) return std::vector<tcp::endpoint>{{address, at.port}};
-  PH_ASSIGN(auto addresses, look_up(at.host));
-  std::vector<tcp::endpoint> found;
-  for (const auto& each : addresses) found.emplace_back(each, at.port);
-  return found;
-}
-
 Result<std::unique_ptr<port::Listener>> listen_at(LoopState& loop, const port::Endpoint& at,
                                                   port::ListenOptions options, port::AcceptFn accept) {
-  if (at.is_local()) {
-    PH_ASSIGN(const int descriptor, listen_local(at.host));
-    return accept_at(loop, descriptor, at, std::move(options), std::move(accept));
-  }
-  PH_ASSIGN(auto endpoints, listen_candidates(at));
-  const Binding reserved = options.joins ? Binding::reserved_beside : Binding::reserved;
-  const Binding how = options.reserves ? reserved : options.reuse_port ? Binding::shared : Binding::alone;
-  int os_error = EADDRNOTAVAIL;
-  for (const auto& endpoint : endpoints) {
-    const bool joins = options.joins || endpoint.port() == 0;
-    auto descriptor = joins ? bind_listen(endpoint, how) : bind_patiently(endpoint, how, loop.random);
-    if (!descriptor) {
-      os_error = descriptor.error();
-      // Only a missing IPv6 leads on to IPv4: a port in use must not end as a listener on half of the addresses.
-      if (os_error == EAFNOSUPPORT || os_error == EADDRNOTAVAIL || !at.host.empty()) continue;
-      break;
-    }
-    if (options.reserves) return std::make_unique<ReservedAddress>(*descriptor);
-    return accept_at(loop, *descriptor, at, std::move(options), std::move(accept));
-  }
-  return std::unexpected(net_error(at.to_string(), os_error));
+  auto listener = std::make_unique<IoListener>(loop, std::move(options), std::move(accept));
+  PH_TRY(at.is_local() ? listener->listen_at_path(at) : listener->listen_at_address(at));
+  return listener;
 }
 
 }  // namespace ph::io

@@ -1,11 +1,10 @@
-// IoListener: a listening TCP or Unix socket of one loop. Accepts at most kAcceptsPerTurn sockets at a time; refuses
-// above connections_max (accepted and closed at once, so that the client learns it now, counted); pauses when the
-// process has no descriptors left but its reserve. Limits of one peer: peer_budget.h. Internal to this room.
+// IoListener: the listening sockets of one loop for a TCP address (listen_address.h) or a Unix path.
+// Accepts at most kAcceptsPerTurn sockets at a time; refuses above connections_max (accepted and closed at once, so
+// that the client learns it now, counted); pauses when the process has no descriptors left but its reserve. Limits of
+// one peer: peer_budget.h. Internal to this room.
 #pragma once
 
-#include <boost/asio/ip/tcp.hpp>
 #include <memory>
-#include <vector>
 
 #include "io/loop_state.h"
 #include "port/network.h"
@@ -13,9 +12,6 @@
 namespace ph::io {
 
 inline constexpr int kAcceptsPerTurn = 32;
-
-/// Returns the addresses at which to try to listen, in order.
-Result<std::vector<boost::asio::ip::tcp::endpoint>> listen_candidates(const port::Endpoint& at);
 
 Result<std::unique_ptr<port::Listener>> listen_at(LoopState& loop, const port::Endpoint& at,
                                                   port::ListenOptions options, port::AcceptFn accept);

@@ -55,6 +55,20 @@ Result<broker::ListenerOptions> listener_options(const settings::Listener& from,
   return out;
 }
 
+/// Lets `localhost` leave one of its addresses to another listener that has it as a number. 0.4.0 bound only one
+/// address of a name, so its users added such a listener for the other one.
+void divide_localhost(std::vector<broker::ListenerOptions>& listeners) {
+  for (broker::ListenerOptions& listener : listeners) {
+    port::Endpoint& at = listener.endpoint;
+    if (at.host != "localhost" || at.port == 0) continue;
+    const auto taken = [&](const char* host) {
+      return std::ranges::count(listeners, port::Endpoint{host, at.port}, &broker::ListenerOptions::endpoint) > 0;
+    };
+    if (const bool v6 = taken("::1"); v6 != (taken("127.0.0.1") || taken("0.0.0.0")))
+      at.host = v6 ? "127.0.0.1" : "::1";
+  }
+}
+
 /// Returns the listener for `posthouse publish` and `subscribe`.
 broker::ListenerOptions operators_listener(const std::string& socket) {
   constexpr uint32_t kConnectionsMax = 64;
@@ -83,6 +97,7 @@ Result<broker::BrokerOptions> broker_options(const settings::Settings& settings,
     PH_ASSIGN(auto listener, listener_options(l, tls));
     out.listeners.push_back(std::move(listener));
   }
+  divide_localhost(out.listeners);
   if (const std::string socket = settings::mqtt_socket(settings.api.socket); !socket.empty())
     out.listeners.push_back(operators_listener(socket));
   if (const std::string socket = settings::websocket_socket(settings.api.socket);

@@ -27,7 +27,7 @@ def with_paths_of(gateway, archive):
             if member.name == "posthouse.toml":
                 tables = tomllib.loads(content.decode().replace("/etc/posthouse", str(gateway.folder)))
                 tables["node"]["data_dir"] = gateway.data
-                assert tables["listener"] == [{"name": "local", "bind": "127.0.0.1:1883"}]
+                assert tables["listener"] == [{"name": "local", "bind": "localhost:1883"}]
                 tables["listener"][0]["bind"] = f"127.0.0.1:{gateway.mqtt_port}"
                 content = toml_text.document({**tables, "api": gateway.tables["api"], "agent": gateway.tables["agent"]}).encode()
             member.size = len(content)

@@ -11,8 +11,7 @@ namespace ph::fleet {
 inline constexpr const char* kManagerUpstream = "datacenter";
 
 /// The listener of the package, for programs on the same machine.
-inline constexpr const char* kLocalListener = "[[listener]]\nname = \"local\"\nbind = \"127.0.0.1:1883\"\n";
-inline constexpr const char* kLocalAddress = "127.0.0.1:1883";
+inline constexpr const char* kLocalListener = "[[listener]]\nname = \"local\"\nbind = \"localhost:1883\"\n";
 /// agent.dir of an invitation.
 inline constexpr const char* kInvitedSourceDir = "/var/spool/posthouse";
 

@@ -77,7 +77,7 @@ class ConfigReader {
     out_.local_only = out_.listeners.size() == 1 && !first.options.has("port") && !first.options.has("bind_address");
     first.is_default = true;
     first.port = first.options.number("port").value_or(1883);
-    first.begin = {"listener", out_.local_only ? "127.0.0.1" : first.options.text("bind_address"),
+    first.begin = {"listener", out_.local_only ? "localhost" : first.options.text("bind_address"),
                    opener == rows.end() ? "" : opener->place};
     if (!out_.local_only && opener == rows.end() && first.options.plugins.empty()) {
       out_.idle = rows;

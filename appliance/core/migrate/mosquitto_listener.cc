@@ -81,8 +81,6 @@ class ListenerWriter {
     }
     if (name != "websockets") return;
     toml_.key("protocol", "\"ws\"");
-    toml_.key("path", "\"/mqtt\"");
-    toml_.note("clients must request this path; Mosquitto accepts every path");
     std::vector<std::string> origins;
     for (const MosquittoOption& o : o_.rows)
       if (o.name == "websockets_origin") origins.push_back(o.value);

@@ -51,7 +51,7 @@ std::string toml_of(std::string text) {
 
 TEST(MigrateMosquitto, without_a_listener_only_this_machine_connects) {
   const std::string t = toml_of("persistence true\nlog_dest file /var/log/mosquitto/mosquitto.log\n");
-  EXPECT_THAT(t, HasSubstr("[[listener]]\nbind = \"127.0.0.1:1883\"\nallow_anonymous = true\n"));
+  EXPECT_THAT(t, HasSubstr("[[listener]]\nbind = \"localhost:1883\"\nallow_anonymous = true\n"));
   EXPECT_THAT(t, HasSubstr("session_expiry = \"3650d\"")) << "Mosquitto keeps sessions";
   EXPECT_THAT(t, HasSubstr("without effect on clients: persistence, log_dest"));
 }
@@ -73,7 +73,7 @@ require_certificate true
 use_identity_as_username true
 )");
   EXPECT_THAT(t, HasSubstr("bind = \"10.0.0.1:1883\"\nallow_anonymous = false\ntls = false\nconnections_max = 100\n"));
-  EXPECT_THAT(t, HasSubstr("bind = \":9001\"\nprotocol = \"ws\"\npath = \"/mqtt\"\n"));
+  EXPECT_THAT(t, HasSubstr("bind = \":9001\"\nprotocol = \"ws\"\n"));
   EXPECT_THAT(t, HasSubstr("mountpoint = \"web/\"\n"));
   EXPECT_THAT(t, HasSubstr("bind = \"[::1]:1884\"\n"));
   EXPECT_THAT(t, HasSubstr("the listener at the Unix socket /run/mosquitto.sock has no equivalent"));

@@ -25,13 +25,15 @@ const Table<Listener>& listener_table() {
       "listener", true, "Address for MQTT clients.",
       {
           text("name", &Listener::name, "Name in logs and status. Default: the address.").like("\"mqtt\""),
-          text("bind", &Listener::bind, "Address: \"host:port\" or \"[::]:port\".").needed().like("\"127.0.0.1:1883\""),
+          text("bind", &Listener::bind, "Address: \"host:port\" or \"[::]:port\". A name means all its addresses.")
+              .needed()
+              .like("\"localhost:1883\""),
           choice<Listener, ListenerProtocol, ListenerProtocol>(
               "protocol", &Listener::protocol, {{"mqtt", ListenerProtocol::mqtt}, {"ws", ListenerProtocol::ws}},
               "MQTT over TCP or over WebSocket."),
           text("path", &Listener::path,
-               "URL path of the WebSocket. Clients must request it with subprotocol \"mqtt\". With the default, \"/\" "
-               "works as well."),
+               "URL path of the WebSocket. Clients must request it with subprotocol \"mqtt\". With the default, every "
+               "path works."),
           texts("origins", &Listener::origins,
                 "For WebSocket: web origins that browsers may connect from, \"https://app.example\" or "
                 "\"https://*.example:8443\". Clients that send no Origin header are accepted. Default: any "

@@ -129,6 +129,7 @@ std::vector<NamedPlace> named_places(const Value& root) {
   if (table_at(root, "cluster.peers") || table_at(root, "cluster.seeds") || table_at(root, "cluster.dns") ||
       table_at(root, "cluster.role"))
     for (const char* key : {"bind", "messages_bind"}) add(table_at(root, "cluster"), "cluster", key, Kind::address);
+  add(table_at(root, "cluster.store"), "cluster.store", "bind", Kind::address);
   if (const Value* listeners = table_at(root, "listener"))
     for (const Value& row : listeners->items) add(&row, "listener", "bind", Kind::address);
   if (const Value* inputs = table_at(root, "input"))

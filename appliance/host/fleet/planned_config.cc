@@ -8,6 +8,7 @@
 #include "codec/json/read.h"
 #include "core/fleet/desired.h"
 #include "core/fleet/first_tables.h"
+#include "core/settings/address.h"
 #include "core/settings/fleet_template.h"
 #include "core/settings/tree.h"
 #include "core/settings/unsafe.h"
@@ -211,7 +212,10 @@ fleet::Holdings PlannedConfig::holdings() const {
 }
 
 bool PlannedConfig::is_invitation() const {
-  const auto is_local = [](const settings::Listener& listener) { return listener.bind == fleet::kLocalAddress; };
+  const auto is_local = [](const settings::Listener& listener) {
+    const auto address = settings::parse_host_port(listener.bind, false);
+    return address && address->is_loopback();
+  };
   const auto& agent = settings.agent;
   return settings.fleet.enrols && agent && agent->directories.empty() &&
          (agent->dir == fleet::kInvitedSourceDir || agent->exclude == std::vector<std::string>{"*"}) &&

@@ -199,7 +199,8 @@ HelperAnswer ClusterChange::apply_both(const std::string& text, const ChangeOpti
   const bool file_applies = io::with_stored_keys(text) == text;
   HelperAnswer file = file_.apply(text, {.confirm = options.confirm.value_or(kStartGuard),
                                          .queues = file_applies ? options.queues : QueueDecision{},
-                                         .files = options.files});
+                                         .files = options.files,
+                                         .refuses_absent_addresses = options.refuses_absent_addresses});
   if (file.exit != 0) return file;
   if (const auto node = find_node({text})) socket_ = node->socket;
   for (const Instant until = io::steady_now() + kRejoinMax; io::steady_now() < until;

@@ -33,6 +33,7 @@
 #include "io/clock.h"
 #include "io/cluster_keys_file.h"
 #include "io/config_file.h"
+#include "io/config_places.h"
 #include "port/files.h"
 #include "service/admin/access_api.h"
 #include "service/admin/text_table.h"
@@ -157,6 +158,19 @@ std::string unused_file_warnings(const std::string& before, const std::string& a
         std::ranges::count(named, file.path, &ConfigFile::path) < std::ranges::count(old, file.path, &ConfigFile::path))
       out += fmt::format("warning: without {}, the revocations of {} no longer apply\n", file.key, file.path);
   return out;
+}
+
+/// Returns the refusal of addresses that a change adds and the machine lacks, which are mostly typing errors; or
+/// nothing.
+std::string absent_addresses(const std::string& before, const std::string& after) {
+  // The same change may give the address to the machine.
+  if (io::is_appliance() && settings::sections_of(after, "system") != settings::sections_of(before, "system"))
+    return {};
+  const auto absent =
+      io::added_absent_addresses(settings::parse(before, io::host_name()), settings::parse(after, io::host_name()));
+  if (absent.empty()) return {};
+  return join_texts(absent, "\n") +
+         "\nIf it appears later, as that of a VPN does, repeat the command with --force. The node then waits for it.";
 }
 
 json::array to_array(const std::vector<std::string>& from) {
@@ -355,6 +369,9 @@ HelperAnswer ConfigChange::change(RevisionLog& log, const std::string& text, con
       (!options.files.empty() || settings::sections_of(text, "system") != settings::sections_of(next.before, "system"));
   const auto fresh = check(text, directory_, next.files, next.warnings, stays || options.reverts);
   if (!fresh) return refusal(kInvalid, next.warnings);
+  if (const std::string absent = options.refuses_absent_addresses ? absent_addresses(next.before, text) : "";
+      !absent.empty())
+    return refusal(kInvalid, next.warnings + absent);
   next.warnings += unused_file_warnings(next.before, text, next.files, directory_);
   next.after = without_removed_admins(text, next.warnings);
   if (next.after == next.before && next.after == file && next.files.empty()) return keep(log, next);

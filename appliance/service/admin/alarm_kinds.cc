@@ -301,6 +301,11 @@ constexpr AlarmKind kAlarmKinds[] = {
      "The node cannot read broker.jwt.jwks_url. It checks tokens with the stored keys, so tokens of new keys are "
      "refused.",
      "Check the URL, the network and broker.jwt.jwks_ca."},
+    {"listener_waits", Severity::error,
+     "The machine lacks the address of a listener, an input, the receiver, the API or the cluster, or its name "
+     "does not resolve, or another program has its port there. The rest of the node runs.",
+     "Bring up the interface, repair the name, or free the port: the node then listens by itself. If the address is "
+     "wrong, correct it in the configuration."},
     {"machine_differs", Severity::warning,
      "The appliance differs from its table [system]: a card is absent, an interface lacks its address, route or "
      "MTU, a name server is not in use, or a setting could not be applied.",
