@@ -42,7 +42,7 @@ inline constexpr size_t kRecordMax = kFrameMax;
 
 // --- MQTT
 inline constexpr size_t kMqttPacketMax = 1024 * 1024;
-inline constexpr Duration kConnectTimeout = 15s;  // from accept to CONNECT
+inline constexpr Duration kConnectTimeout = 60s;  // from accept to CONNECT
 inline constexpr size_t kInflightMax = 32;
 inline constexpr size_t kMqueueMessagesMax = 1000;
 inline constexpr size_t kMqueueBytesMax = 8 * 1024 * 1024;

@@ -147,16 +147,14 @@ class IoLoop final : public port::Loop, public port::Network {
 
   std::unique_ptr<port::Connection> connect(const port::Endpoint& to, port::ConnectOptions options,
                                             port::ConnectionHandler& handler) override;
-  /// Host: empty (every address, IPv6 and IPv4), an address, or a name, which is looked up here and now: a wait that is
-  /// fit for start-up only.
+  /// Host: empty (every address, IPv6 and IPv4), an address, or a name. listen_address.h has the rules.
   Result<std::unique_ptr<port::Listener>> listen(const port::Endpoint& at, port::ListenOptions options,
                                                  port::AcceptFn accept) override;
   Result<std::unique_ptr<port::DatagramSocket>> receive_datagrams(const port::Endpoint& at,
                                                                   port::DatagramFn receive) override;
 
-  /// Sets the timeout for each step between a TCP connection and on_open(): PROXY header, TLS handshake, WebSocket
-  /// upgrade; default 10 s. Applies to steps that begin later. Time in which a step waits for this loop does not count,
-  /// and a TLS handshake has the timeout again from its first bytes on.
+  /// Sets the timeout for the TLS handshake of an outgoing connection, and for the first byte at a listener with
+  /// `accepts_a_second`; default 10 s. Applies to steps that begin later.
   void set_handshake_timeout(Duration timeout);
 
   /// Time after which a connection is closed if its peer takes no output; default port::kOutputStallTimeout.

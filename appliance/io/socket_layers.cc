@@ -20,6 +20,13 @@ namespace {
 
 constexpr Duration kRefusalLinger = 1s;  // for the peer to read why, and to close
 
+/// Returns the place behind the first empty line from `at` on, or npos. A line may end without CR.
+size_t end_of_head(ByteView text, size_t at) {
+  const size_t full = text.find("\n\r\n", at), bare = text.find("\n\n", at);
+  if (full == bare) return ByteView::npos;
+  return full < bare ? full + 3 : bare + 2;
+}
+
 }  // namespace
 
 // --- PROXY header
@@ -71,6 +78,7 @@ bool Socket::admitted() {
     return false;
   }
   peer_.accepted = steady_now();
+  open_by_ = peer_.accepted + listener_->options.open_timeout;
   serve(std::exchange(tail_, {}));
   return true;
 }
@@ -164,15 +172,15 @@ void Socket::upgrade_input(ByteView fresh) {
   const size_t before = tail_.size();
   const size_t room = std::min(kUpgradeHeadMax - before, fresh.size());
   tail_.append(fresh.substr(0, room));
-  const size_t end = tail_.find("\r\n\r\n", before < 3 ? 0 : before - 3);
+  const size_t end = end_of_head(tail_, before < 2 ? 0 : before - 2);
   if (end == tail_.npos) {
     if (tail_.size() >= kUpgradeHeadMax) refuse(refuse_upgrade(431, "the request is too long"));
     return;
   }
   std::string head = std::exchange(tail_, {});
-  std::string rest = head.substr(end + 4);
+  std::string rest = head.substr(end);
   rest.append(fresh.substr(room));
-  head.resize(end + 4);
+  head.resize(end);
   UpgradeAnswer answer = answer_upgrade(head, listener_->options.websocket_path, listener_->options.websocket_origins,
                                         listener_->options.tls != nullptr);
   if (answer.status != 101) return refuse(answer);

@@ -113,7 +113,7 @@ void Socket::accepted(int descriptor, port::Peer from, std::shared_ptr<ListenerS
   peer_ = std::move(from);
   peer_.accepted = steady_now();
   if (!listener_->options.tcp_keepalive) set_option(descriptor_, SOL_SOCKET, SO_KEEPALIVE, 0);
-  if (listener_->options.open_timeout > Duration::zero()) open_by_ = peer_.accepted + listener_->options.open_timeout;
+  open_by_ = peer_.accepted + listener_->options.open_timeout;
   if (listener_->options.proxy_protocol) {
     phase_ = Phase::announcing;
     set_opening_deadline();
@@ -294,11 +294,10 @@ void Socket::set_deadline(Duration after) {
 }
 
 void Socket::set_opening_deadline() {
-  const bool extended = listener_ && handshake_begun_ && listener_->options.handshake_timeout > Duration::zero();
-  const Duration step = extended ? listener_->options.handshake_timeout : loop_.handshake_timeout;
-  if (open_by_ == Instant{}) return set_deadline(step);
+  if (open_by_ == Instant{}) return set_deadline(loop_.handshake_timeout);
   const Duration left = std::max(open_by_ - steady_now(), Duration::zero());
-  set_deadline(listener_ ? std::min(left, step) : left);
+  // Only nodes connect to a paced listener, and they speak at once.
+  set_deadline(phase_ == Phase::waiting ? std::min(left, loop_.handshake_timeout) : left);
 }
 
 void Socket::deadline_passed() {

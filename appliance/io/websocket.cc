@@ -6,7 +6,6 @@
 #include <array>
 #include <string_view>
 
-#include "base/ascii.h"
 #include "base/base64.h"
 #include "base/result.h"
 #include "codec/http/parser.h"
@@ -17,12 +16,6 @@ namespace ph::io {
 namespace {
 
 constexpr std::string_view kKeySuffix = "258EAFA5-E914-47DA-95CA-C5AB0DC85B11";  // RFC 6455 1.3
-constexpr size_t kKeyBytes = 16;
-
-bool is_key(ByteView text) {
-  const auto bytes = security::base64_decode(text);
-  return bytes && bytes->size() == kKeyBytes;
-}
 
 std::string accept_key(std::string_view key) {
   const std::string text = std::string(key).append(kKeySuffix);
@@ -52,17 +45,13 @@ UpgradeAnswer answer_upgrade(ByteView head, ByteView path, const std::vector<std
   if (!parser.parse(head) || !parser.has_head()) return refuse_upgrade(400, "no HTTP request");
   const http::Request& request = parser.message();
   const http::Fields& fields = request.fields;
-  if (request.version != 11) return refuse_upgrade(400, "HTTP/1.1 is needed");
-  if (fields.single("Host").empty()) return refuse_upgrade(400, "no Host");
-  if (fields.count("Content-Length") || fields.count("Transfer-Encoding"))
-    return refuse_upgrade(400, "a request with a body");
-  // Clients disagree about the path of a URL without one: Paho requests "/mqtt", and MQTT.js "/".
-  const auto wanted = http::path_of(request.target);
-  if (wanted != path && !(wanted == "/" && path == "/mqtt")) return refuse_upgrade(404, "no such path");
+  if (!parser.complete()) return refuse_upgrade(400, "a request with a body");
+  // Clients disagree about the path of a URL without one: "/mqtt", "/" or "/ws". Mosquitto accepts every path.
+  if (path != "/mqtt" && http::path_of(request.target) != path) return refuse_upgrade(404, "no such path");
   if (request.method != "GET") return refuse_upgrade(405, "only GET is served here");
   if (!fields.lists("Connection", "upgrade") || !fields.lists("Upgrade", "websocket"))
     return refuse_upgrade(426, "MQTT over WebSocket is served here");
-  if (fields.single("Sec-WebSocket-Version") != "13")
+  if (fields.count("Sec-WebSocket-Version") > 0 && fields.single("Sec-WebSocket-Version") != "13")
     return refuse_upgrade(426, "version 13 of WebSocket is served here");
   std::string origin(fields.single("Origin"));
   if (origin.empty() && fields.count("Origin") > 0) origin = "null";
@@ -70,7 +59,7 @@ UpgradeAnswer answer_upgrade(ByteView head, ByteView path, const std::vector<std
     return refuse_upgrade(403, "pages of that origin may not connect here");
   if (security::origin_is_listener(origin, fields.single("Host"), encrypted)) origin.clear();
   const ByteView key = fields.single("Sec-WebSocket-Key");
-  if (!is_key(key)) return refuse_upgrade(400, "no valid Sec-WebSocket-Key");
+  if (key.empty()) return refuse_upgrade(400, "no valid Sec-WebSocket-Key");
   for (const std::string_view protocol : {"mqtt", "mqttv3.1"}) {
     if (!fields.lists("Sec-WebSocket-Protocol", protocol)) continue;
     return {101,

@@ -14,7 +14,7 @@
 
 namespace ph::io {
 
-inline constexpr size_t kUpgradeHeadMax = 8 * 1024;  // longer request heads are refused with 431
+inline constexpr size_t kUpgradeHeadMax = 32UL * 1024;  // longer request heads are refused with 431
 
 struct UpgradeAnswer {
   int status = 400;      // 101: accepted
@@ -23,10 +23,11 @@ struct UpgradeAnswer {
   std::string origin{};  // as in port::Peer
 };
 
-/// Answers a request head, which ends with an empty line (RFC 6455 4.2). Accepted is an HTTP/1.1 GET for `path` (a
-/// query is ignored) that asks for version 13 and offers subprotocol "mqtt" or, as clients of MQTT 3.1 do, "mqttv3.1";
-/// the answer names the one that was chosen [MQTT-6.0.0-3, 6.0.0-4]. Refused: 400 no valid request, or no subprotocol
-/// of ours; 404 another path; 405 another method; 426 no upgrade to version 13; 431 (by refuse_upgrade) too long.
+/// Answers a request head, which ends with an empty line (RFC 6455 4.2). Accepted is a GET for `path` (a query is
+/// ignored, and "/mqtt" stands for all paths) that names no version but 13, and offers subprotocol "mqtt" or, as
+/// clients of MQTT 3.1 do, "mqttv3.1"; the answer names the one that was chosen [MQTT-6.0.0-3, 6.0.0-4]. Refused: 400
+/// no valid request, or no subprotocol of ours; 404 another path; 405 another method; 426 no upgrade to version 13; 431
+/// (by refuse_upgrade) too long.
 ///
 /// `origins`: not empty: a request with an Origin, which browsers alone send, is refused with 403 unless one of these
 /// fits: "https://app.example", "https://app.example:8443", or with "*." for any names in front of the rest,

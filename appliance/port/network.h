@@ -214,9 +214,9 @@ struct ListenOptions {
   bool proxy_protocol = false;  // each connection begins with a PROXY header (version 1 or 2), before TLS
   std::string websocket_path;   // not empty: accept WebSocket with the MQTT subprotocol at this path
   std::vector<std::string> websocket_origins;  // not empty: web origins that may connect; "*" matches within a label
-  Duration open_timeout{};                     // from accept to on_open(); zero: only the limits of each phase apply
+  // From accept to on_open(), for PROXY header, TLS and WebSocket together. Waits for this node do not count.
+  Duration open_timeout = kSlowHandshakeTimeout;
   CertificateField certificate_field = CertificateField::common_name;
-  Duration handshake_timeout{};        // for TLS, from the first message of the client; zero: the default of the loop
   bool tcp_keepalive = true;           // false: the protocol has a heartbeat of its own
   std::vector<std::string> proxies{};  // with proxy_protocol, only these networks may connect; empty: all
 };
@@ -252,8 +252,9 @@ class Network {
   /// Starts to connect; names are resolved off the loop. Calls the handler later, never inside this call.
   virtual std::unique_ptr<Connection> connect(const Endpoint& to, ConnectOptions options,
                                               ConnectionHandler& handler) = 0;
+  /// Listens at all addresses of the host. An absent address or an unknown name is no error: the listener waits for it.
   virtual Result<std::unique_ptr<Listener>> listen(const Endpoint& at, ListenOptions options, AcceptFn accept) = 0;
-  /// Receives UDP datagrams. Errors: net.*.
+  /// Receives UDP datagrams, and waits for an address as listen() does. Errors: net.*.
   virtual Result<std::unique_ptr<DatagramSocket>> receive_datagrams(const Endpoint& at, DatagramFn /*receive*/) {
     return fail(net_errors::failed, at.to_string() + ": this network has no datagrams");
   }

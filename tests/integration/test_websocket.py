@@ -12,11 +12,11 @@ from harness.transports import (BINARY, CLOSE, PING, PONG, TEXT, UPGRADE, client
 from harness.waiting import wait_until
 
 WAIT = 60
-STEP_SECONDS = 10  # maximum of each step before CONNECT: io/loop.h, kHandshakeTimeout
+STEP_SECONDS = 10  # broker.connect_timeout, in the test that waits for it
 
 
 @pytest.fixture
-def gateway(net, program, tmp_path):
+def gateway(net, program, tmp_path, request):
     import subprocess
     pki = tmp_path / "pki"
     for arguments in (["init", str(pki)], ["issue", str(pki), "server", "--ip", "127.0.0.1"]):
@@ -25,8 +25,8 @@ def gateway(net, program, tmp_path):
              "proxy": {"proxy_protocol": True, "allow_anonymous": True},
              "all": {"protocol": "ws", "path": "/x", "tls": True, "proxy_protocol": True, "allow_anonymous": True}}
     listeners = [{"name": name, "bind": f"127.0.0.1:{net.ports.take()}", **keys} for name, keys in kinds.items()]
-    node = net.node("gw", listener=listeners, tls={"ca": pki / "ca.crt", "cert": pki / "server.crt",
-                                                   "key": pki / "server.key"})
+    node = net.node("gw", listener=listeners, broker=getattr(request, "param", {}),
+                    tls={"ca": pki / "ca.crt", "cert": pki / "server.crt", "key": pki / "server.key"})
     node.ports = {one["name"]: int(one["bind"].rsplit(":", 1)[1]) for one in listeners}
     node.context = client_context(pki / "ca.crt")
     return node.start(60)
@@ -92,9 +92,9 @@ def test_text_is_refused(gateway):  # [MQTT-6.0.0-1]
 
 
 @pytest.mark.parametrize("change, status", [
-    ((b"Sec-WebSocket-Protocol: mqtt\r\n", b""), b"400"), ((b": mqtt\r", b": amqp\r"), b"400"), ((b"/mqtt", b"/ws"), b"404"),
+    ((b"Sec-WebSocket-Protocol: mqtt\r\n", b""), b"400"), ((b": mqtt\r", b": amqp\r"), b"400"),
     ((b"GET", b"POST"), b"405"), ((b"Upgrade: websocket\r\n", b""), b"426"), ((b": 13", b": 12"), b"426"),
-    ((b"Host", b"X" * 9000), b"431")])
+    ((b"Host", b"X" * 33000), b"431")])
 def test_a_wrong_upgrade_is_told_why(gateway, change, status):
     of = open_tcp(gateway.ports["ws"])
     of.sendall(UPGRADE.replace(*change))
@@ -125,6 +125,7 @@ def rss(node):
             return int(line.split()[1]) * 1024
 
 
+@pytest.mark.parametrize("gateway", [{"connect_timeout": f"{STEP_SECONDS}s"}], indirect=True)
 def test_who_never_gets_to_the_point_is_closed_and_costs_nobody_else(gateway):
     """Of each kind some at once: nothing sent, a beginning, and a writer of a byte a second."""
     begins = {"ws": UPGRADE[:-2], "tls": b"\x16\x03\x01\x02\x00\x01\x00", "wss": b"\x16\x03\x01",
@@ -175,7 +176,7 @@ def test_who_never_gets_to_the_point_is_closed_and_costs_nobody_else(gateway):
     assert c["connections"] == 1
 
 
-def test_ten_megabytes_of_headers_cost_eight_kilobytes(gateway):
+def test_ten_megabytes_of_headers_cost_only_the_limit(gateway):
     session(gateway, name="warm")
     before = rss(gateway)
     senders = []

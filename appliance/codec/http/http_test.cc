@@ -68,6 +68,22 @@ TEST(RequestParser, stops_behind_the_head_and_behind_the_message) {
   EXPECT_FALSE(second.message().keep_alive) << "HTTP/1.0";
 }
 
+TEST(RequestParser, accepts_the_forms_of_simple_clients) {
+  for (const std::string text :
+       {"POST /a?b HTTP/1.1\nContent-Length: 3\n\nx\ny", "POST /a?b HTTP/1.1\r\nContent-Length: 3\n\r\nx\ny",
+        "\r\n\nPOST /a?b HTTP/1.0\r\nContent-Length: 3\r\n\r\nx\ny",
+        "POST http://gw:80/a?b HTTP/1.1\r\nContent-Length: 3\r\n\r\nx\ny"})
+    for (size_t piece = 1; piece <= text.size(); ++piece) {
+      RequestParser parser(kHeadMax, 3);
+      EXPECT_FALSE(feed(parser, text, piece));
+      ASSERT_TRUE(parser.complete()) << text << piece;
+      EXPECT_EQ(parser.message().target, "/a?b");
+      EXPECT_EQ(parser.message().body, "x\ny");
+    }
+  EXPECT_EQ(fault_of<Request>(std::string(kHeadMax + 1, '\n')), ParseFault::head_too_long);
+  EXPECT_EQ(fault_of<Request>("\x10\x0C"), ParseFault::malformed) << "MQTT, which sends no line";
+}
+
 TEST(RequestParser, joins_chunks_and_discards_trailers) {
   const std::string text =
       "POST / HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n3;a=b\r\nabc\r\n2\r\nde\r\n0\r\nAuthorization: x\r\n\r\n";

@@ -1,5 +1,6 @@
 #include "codec/http/parser.h"
 
+#include <algorithm>
 #include <boost/beast/http/basic_parser.hpp>
 #include <limits>
 
@@ -11,6 +12,13 @@ using Text = beast::string_view;
 
 template <class Message>
 inline constexpr bool kIsRequest = std::is_same_v<Message, Request>;
+
+/// Returns "/a" for "http://host/a", which a client sends if it takes the server for a proxy (RFC 9112 3.2.2).
+std::string origin_form(ByteView target) {
+  if (!target.starts_with("http://") && !target.starts_with("https://")) return std::string(target);
+  target.remove_prefix(std::min(target.find_first_of("/?", target.find("//") + 2), target.size()));
+  return std::string(target.starts_with('/') ? "" : "/").append(target);
+}
 
 }  // namespace
 
@@ -35,11 +43,49 @@ class Parser<Message>::Core final : public beast::http::basic_parser<kIsRequest<
     return length && *length > bytes_max && !this->is_done();
   }
 
+  /// Takes the complete lines of a request's head. As RFC 9112 2.2 permits, a line may end without CR, and empty lines
+  /// may precede the request. Beast accepts neither, so it gets a corrected copy.
+  std::expected<size_t, ParseFault> take_lines(ByteView bytes) {
+    size_t taken = 0;
+    bool ended = false;
+    for (size_t end = bytes.find('\n'); !ended && end != ByteView::npos; end = bytes.find('\n', taken)) {
+      ByteView line = bytes.substr(taken, end - taken);
+      taken = end + 1;
+      if (head_bytes + taken > head_max) return std::unexpected(ParseFault::head_too_long);
+      if (line.ends_with('\r')) line.remove_suffix(1);
+      ended = line.empty() && !head_.empty();
+      if (head_.empty() && line.empty()) continue;
+      const bool first = head_.empty();
+      head_.append(line).append("\r\n");
+      if ((first || ended) && !put_head(ended)) return std::unexpected(ParseFault::malformed);
+    }
+    head_bytes += taken;
+    if (ended) return taken;
+    const ByteView rest = bytes.substr(taken);
+    // A client of a binary protocol may never send a line.
+    const auto is_binary = [](char c) { return c != '\r' && static_cast<unsigned char>(c) < ' '; };
+    if (head_.empty() && std::ranges::any_of(rest, is_binary)) return std::unexpected(ParseFault::malformed);
+    if (head_bytes + rest.size() > head_max) return std::unexpected(ParseFault::head_too_long);
+    return taken;
+  }
+
  private:
+  /// Passes the first line, or the rest of the head, to Beast. Returns false if it is malformed.
+  bool put_head(bool whole) {
+    beast::error_code failed;
+    head_put_ += this->put(boost::asio::const_buffer(head_.data() + head_put_, head_.size() - head_put_), failed);
+    if (!whole) return !failed || failed == beast::http::error::need_more;
+    std::string().swap(head_);
+    return !failed && this->is_header_done();
+  }
+
+  std::string head_;     // of a request, until it is complete
+  size_t head_put_ = 0;  // bytes of it that Beast has taken
+
   void on_request_impl(beast::http::verb, Text method, Text target, int version, beast::error_code&) override {
     if constexpr (kIsRequest<Message>) {
       message.method.assign(method.data(), method.size());
-      message.target.assign(target.data(), target.size());
+      message.target = origin_form({target.data(), target.size()});
       message.version = version;
     }
   }
@@ -94,6 +140,7 @@ std::expected<size_t, ParseFault> Parser<Message>::parse(ByteView bytes) {
   if (complete() || bytes.empty()) return 0;
   Core& core = *core_;
   const bool in_head = !core.is_header_done();
+  if (in_head && kIsRequest<Message>) return core.take_lines(bytes);
   if (!in_head) {
     core.eager(true);
     if (core.announces_more_than(core.body_max)) return std::unexpected(ParseFault::body_too_long);

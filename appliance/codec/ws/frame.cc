@@ -119,8 +119,6 @@ bool FrameDecoder::take_header() {
   if (length_bytes > 0) {
     size = 0;
     for (size_t i = 0; i < length_bytes; ++i) size = size << 8 | header_[2 + i];
-    if (size < kLength16 || (length_bytes == 8 && size <= UINT16_MAX))
-      return fail(kProtocolError, "a length in more bytes than it needs");
     if (size >> 63) return fail(kProtocolError, "a length with its highest bit set");
   }
   if (mask_bytes_ > 0) std::copy_n(header_.begin() + header_need_ - 4, 4, mask_.begin());

@@ -3,7 +3,7 @@
 //
 //   byte 0   FIN 0x80, RSV 0x70 (zero, because no extension is negotiated), opcode 0x0F
 //   byte 1   MASK 0x80 (set by clients, never by servers), length 0..125, or 126: 16 bits follow, 127: 64 bits follow
-//   ...      the length in 2 or 8 bytes, big-endian, in the shortest possible form
+//   ...      the length in 2 or 8 bytes, big-endian. The shortest form is written, and any form is read
 //   ...      4 bytes of mask if MASK is set; payload byte i is XORed with mask byte i mod 4
 //   ...      payload
 #pragma once

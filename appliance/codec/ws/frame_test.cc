@@ -91,6 +91,15 @@ TEST(WsFrame, close_ends_the_stream_and_gives_its_code) {
   EXPECT_EQ(decode(client_frame(Opcode::close, "\x0F\xA0") + tail), (Decoded{"", {}, 0, 4000}));
 }
 
+TEST(WsFrame, a_length_may_have_more_bytes_than_it_needs) {
+  for (std::string wire :
+       {std::string("\x82\xFE\0\2\0\0\0\0xy", 10), std::string("\x82\xFF\0\0\0\0\0\0\0\2\0\0\0\0xy", 16)}) {
+    FrameDecoder decoder;
+    wire.resize(decoder.decode(wire.data(), wire.size()));
+    EXPECT_EQ(wire, "xy");
+  }
+}
+
 TEST(WsFrame, what_breaks_the_protocol_is_refused_with_its_code) {
   auto raw = [](std::string_view text) { return std::string(text); };
   const std::vector<std::pair<std::string, uint16_t>> broken = {
@@ -107,9 +116,7 @@ TEST(WsFrame, what_breaks_the_protocol_is_refused_with_its_code) {
       {client_frame(Opcode::binary, "x", true, 0x83), kProtocolError},      // opcode 3
       {client_frame(Opcode::binary, "x", true, 0x8B), kProtocolError},      // opcode 11
       {client_frame(Opcode::binary, "a", false) + client_frame(Opcode::binary, "b"), kProtocolError},
-      {raw({"\x82\xFE\x00\x05\0\0\0\0abcde", 13}), kProtocolError},         // 5 in 16 bits
-      {raw({"\x82\xFF\0\0\0\0\0\0\xFF\xFF\0\0\0\0", 14}), kProtocolError},  // 65535 in 64 bits
-      {raw({"\x82\xFF\x80\0\0\0\0\0\0\0\0\0\0\0", 14}), kProtocolError},    // 2^63
+      {raw({"\x82\xFF\x80\0\0\0\0\0\0\0\0\0\0\0", 14}), kProtocolError},  // 2^63
   };
   for (size_t i = 0; i < broken.size(); ++i)
     for (size_t piece : {SIZE_MAX, size_t{1}}) {

@@ -302,7 +302,9 @@ TEST_F(Tls, both_ends_report_that_the_other_one_does_not_use_tls) {
 TEST_F(Tls, a_stalled_handshake_is_bounded) {
   IoLoop loop;
   loop.set_handshake_timeout(50ms);
-  Server server(loop, listening(ours("server")));
+  port::ListenOptions impatient = listening(ours("server"));
+  impatient.open_timeout = 50ms;
+  Server server(loop, impatient);
   int descriptor = plain_socket(server.at());
   (void)!::send(descriptor, "\x16\x03\x01", 3, MSG_NOSIGNAL);  // and then nothing
   PH_EXPECT_SOON(loop, loop.counters().handshake_failures.get() == 1);

@@ -29,7 +29,7 @@ namespace ph::http {
 struct ServerOptions {
   size_t connections_max = 64;
   size_t connections_of_peer_max = 48;  // of one address, or of one local user other than root
-  size_t head_max = 16UL * 1024;
+  size_t head_max = 32UL * 1024;
   size_t requests_max = 1000;      // of one connection
   uint64_t requests_a_second = 0;  // of one peer; as many may come at once. 0: no limit
   Duration request_timeout = std::chrono::seconds(10);

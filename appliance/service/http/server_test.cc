@@ -139,7 +139,7 @@ TEST_F(HttpServer, refuses_with_the_status_that_says_why) {
       {get("/hello?a=b"), "400"},
       {get("/%zz"), "404"},
       {"\x10\x10 hello\r\n\r\n", "400"},
-      {get("/" + std::string(20'000, 'x')), "431"},
+      {get("/" + std::string(40'000, 'x')), "431"},
       {post + "Content-Length: 2000000\r\n\r\n", "413"},
       {post + "Transfer-Encoding: chunked\r\n\r\n200000\r\n" + std::string(0x1FFFFF, 'x'), "413"},
   };

@@ -644,7 +644,6 @@ Result<> LinkServer::start() {
                              .connections_max = options_.connections_max,
                              .accepts_a_second = kAcceptsASecond,
                              .idle_accepts_a_second = options_.tls ? kIdleAcceptsASecond : 0,
-                             .handshake_timeout = port::kSlowHandshakeTimeout,
                              .tcp_keepalive = false},
                             [this](std::unique_ptr<port::Connection>&& c) { return accepted(std::move(c)); }));
   log_info("link_listening", {{"address", listener_->local().to_string()}, {"tls", options_.tls != nullptr}});
