@@ -10,6 +10,7 @@
 #include "io/clock.h"
 #include "io/tls/fleet_keys.h"
 #include "io/tls/fleet_trust.h"
+#include "io/tls/hello_mismatch.h"
 #include "io/tls/pem_files.h"
 #include "io/tls/revocation_order.h"
 #include "io/tls/tls_session.h"
@@ -316,6 +317,13 @@ const char* TlsMaterial::refusal_of(const TlsPeer& peer, int suite, const securi
   if (lists_as_revoked(peer)) return "the peer's certificate is revoked";
   if (!trusts_authority_of(peer)) return "the peer's CA is not trusted any more";
   return has_expired(peer) ? "the peer's certificate has expired" : nullptr;
+}
+
+std::string TlsMaterial::mismatch_with(ByteView client_hello) const {
+  ServerOffer offer{.suites = suites_, .tls13_only = tls13_only_};
+  if (has_certificate_)
+    offer.key = mbedtls_pk_can_do(key_.get(), MBEDTLS_PK_RSA) != 0 ? ServerOffer::Key::rsa : ServerOffer::Key::elliptic;
+  return hello_mismatch(client_hello, offer);
 }
 
 bool TlsMaterial::lists_as_revoked(const TlsPeer& peer) const {

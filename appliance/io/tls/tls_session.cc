@@ -239,7 +239,14 @@ int TlsSession::send(void* session, const unsigned char* bytes, size_t size) {
   auto& self = *static_cast<TlsSession*>(session);
   // Beside records_, mbedTLS would use a nonce twice. The limit ends a peer that causes alerts and does not read them.
   if (self.records_ || self.unsent_.size() > kTlsWriteMax) return MBEDTLS_ERR_SSL_INTERNAL_ERROR;
-  self.unsent_.append(reinterpret_cast<const char*>(bytes), size);
+  const ByteView record(reinterpret_cast<const char*>(bytes), size);
+  if (self.library_->server && record.starts_with(static_cast<char>(MBEDTLS_SSL_MSG_HANDSHAKE))) {
+    self.library_->joiner.forget_hello();  // it is answered, so it is not the cause of a failure
+    const int content_max = std::max(mbedtls_ssl_get_max_out_record_payload(self.ssl()), 0);
+    split_handshake(record, static_cast<size_t>(content_max), self.unsent_);
+  } else {
+    self.unsent_.append(record);
+  }
   return static_cast<int>(size);
 }
 
@@ -273,6 +280,7 @@ int TlsSession::receive(void* session, unsigned char* into, size_t size) {
 
 void TlsSession::feed(ByteView ciphertext) {
   if (!ciphertext.empty() && !std::exchange(begun_, true)) foreign_input_ = !begins_record(ciphertext);
+  if (library_ && library_->server && library_->joiner.joins()) return library_->joiner.feed(ciphertext, stash_);
   input_ = ciphertext;
 }
 
@@ -296,6 +304,7 @@ std::string TlsSession::describe(int code) const {
   if (code == MBEDTLS_ERR_SSL_PEER_CLOSE_NOTIFY) return "the peer closed";
   if (code == MBEDTLS_ERR_SSL_FATAL_ALERT_MESSAGE)
     return "the peer refused: " + alert_meaning(mbed::alert_received(ssl()));
+  if (std::string why = material_->mismatch_with(library_->joiner.client_hello()); !why.empty()) return why;
   if (library_->unknown_identity) return "the client's pre-shared key identity is not known";
   if (mbed::is_wrong_key(code) && !psk_identity_.empty())
     return "the client has another pre-shared key for \"" + psk_identity_ + "\"";

@@ -13,6 +13,7 @@
 #include <unordered_set>
 #include <vector>
 
+#include "io/tls/handshake_records.h"
 #include "io/tls/mbed.h"
 #include "io/tls/tls.h"
 #include "io/tls/tls_records.h"
@@ -61,6 +62,8 @@ class TlsMaterial {
   std::string common_name() const {
     return has_certificate_ ? mbed::subject_part(own_.get(), mbed::kCommonName) : std::string();
   }
+  /// Returns why a server cannot answer this ClientHello; empty if versions and cipher suites fit.
+  std::string mismatch_with(ByteView client_hello) const;
 
  private:
   struct ListTimes {
@@ -186,6 +189,7 @@ class TlsSession {
   struct Library {
     mbed::Session ssl;
     mbed::Handshake handshake;
+    HandshakeJoiner joiner;          // of a server
     std::optional<TlsPeer> offered;  // of the session that the client has offered; not proven before the handshake ends
     std::string ticket;              // server: source of `offered`
     std::string save_as;             // client: SavedTlsSessions::Entry::server; empty: the session is not saved
