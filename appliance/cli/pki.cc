@@ -31,7 +31,7 @@ namespace ph::cli {
 namespace {
 
 struct PkiOptions {
-  std::string directory, name, file = "-", role = "node", config, life;
+  std::string directory, name, file = "-", role = "node", config, life, key_type;
   std::vector<std::string> dns, ip;
   io::PkiRevocation revocation;
   bool renew = false, replace = false, replace_authorities = false, json = false;
@@ -40,6 +40,17 @@ struct PkiOptions {
     return role == "client" ? port::CertificateRole::client : port::CertificateRole::node;
   }
 };
+
+std::optional<io::KeyType> key_type_of(std::string_view name) {
+  if (name.empty()) return std::nullopt;
+  return name == "rsa" ? io::KeyType::rsa : io::KeyType::elliptic;
+}
+
+void add_key_type(CLI::App& to, PkiOptions& o, const std::string& otherwise) {
+  to.add_option("--key-type", o.key_type,
+                "ec: P-256; rsa: 2,048 bits, for devices without ECDSA; default: " + otherwise)
+      ->check(CLI::IsMember({"ec", "rsa"}));
+}
 
 /// Nobody renews the certificates of a fleet's receivers and devices, so by default they last as long as its authority.
 Result<std::chrono::seconds> certificate_life(const PkiOptions& o) {
@@ -65,7 +76,7 @@ int print_files(const PkiOptions& o, const io::PkiIssued& made, std::string_view
 }
 
 int init(const PkiOptions& o) {
-  const auto made = io::pki_init(o.directory);
+  const auto made = io::pki_init(o.directory, key_type_of(o.key_type).value_or(io::KeyType::elliptic));
   if (!made) return report_error(kFailed, made.error());
   return print_files(o, *made, "certificate authority", "its key, keep it off the gateways");
 }
@@ -74,7 +85,8 @@ int issue(const PkiOptions& o) {
   const auto life = certificate_life(o);
   if (!life) return report_error(kInvalid, life.error());
   const WallTime now = io::wall_now();
-  const io::PkiRequest request{o.name, o.dns, o.ip, o.certificate_role()};
+  const io::KeyType key_type = key_type_of(o.key_type).value_or(io::KeyType::elliptic);
+  const io::PkiRequest request{o.name, o.dns, o.ip, o.certificate_role(), key_type};
   if (const auto earlier = o.replace ? std::nullopt : io::pki_find_issued(o.directory, request, now))
     return print_files(o, *earlier, "existing certificate", "key", false);
   const io::PkiValidity validity{now - io::kClockTolerance, now + *life};
@@ -200,8 +212,8 @@ host::HelperAnswer request(const std::string& config, const host::HelperRequest&
   const auto node = configured_node(config);
   if (!node) return bad_configuration(config);
   if (node->enrols) return refuse_enrolled();
-  const auto made =
-      io::pki_request(node->place, texts(asked.arguments, "dns"), texts(asked.arguments, "ip"), asked.flag("renew"));
+  const auto made = io::pki_request(node->place, texts(asked.arguments, "dns"), texts(asked.arguments, "ip"),
+                                    asked.flag("renew"), key_type_of(asked.text("key_type")));
   if (!made) return refused(made.error().code == io::pki_errors::bad_name ? kInvalid : kFailed, made.error());
   progress((made->created ? "new key: " : "existing key: ") + made->key_file);
   return {kDone, made->request, {{"schema", 1}, {"request", made->request}, {"key", made->key_file}}};
@@ -257,6 +269,7 @@ boost::json::array to_array(const std::vector<std::string>& texts) {
 void add_authority_verbs(CLI::App& pki, const std::shared_ptr<PkiOptions>& o, int& code) {
   CLI::App* sub = pki.add_subcommand("init", "make a certificate authority in DIR");
   sub->add_option("DIR", o->directory, "new directory of the authority")->required();
+  add_key_type(*sub, *o, "ec");
   sub->add_flag("--json", o->json, "print JSON");
   sub->callback([o, &code] { code = init(*o); });
 
@@ -269,6 +282,7 @@ void add_authority_verbs(CLI::App& pki, const std::shared_ptr<PkiOptions>& o, in
   sub = pki.add_subcommand("issue", "issue key and certificate for the node or client NAME");
   sub->add_option("DIR", o->directory, "directory of the authority")->required();
   sub->add_option("NAME", o->name, "node.name of the node, or name of the client")->required();
+  add_key_type(*sub, *o, "ec");
   add_terms(*sub);
   sub->add_option("--dns", o->dns, "a DNS name by which peers reach the node; may be repeated");
   sub->add_option("--ip", o->ip, "an address by which peers reach the node; may be repeated");
@@ -308,12 +322,15 @@ void add_node_verbs(CLI::App& pki, const std::shared_ptr<PkiOptions>& o, int& co
   sub->add_flag(
       "--renew", o->renew,
       "make a new key; the old one stays in use until the certificate is installed. Names stay if none are given");
+  add_key_type(*sub, *o, "that of the old key, or ec");
   add_options(*sub);
   sub->footer(
       "In one line, at the authority:\n"
       "  ssh admin@gw posthouse pki request | posthouse pki sign DIR | ssh admin@gw posthouse pki install");
   sub->callback([o, &code] {
-    code = perform_on(*o, "pki.request", {{"dns", to_array(o->dns)}, {"ip", to_array(o->ip)}, {"renew", o->renew}}, -1);
+    code = perform_on(
+        *o, "pki.request",
+        {{"dns", to_array(o->dns)}, {"ip", to_array(o->ip)}, {"renew", o->renew}, {"key_type", o->key_type}}, -1);
   });
 
   sub = pki.add_subcommand("install", "install this node's certificate from standard input, and use it at once");

@@ -44,12 +44,14 @@ std::string to_text(const mbedtls_x509_time& t) {
   return text;
 }
 
-Result<> set_extensions(mbedtls_x509write_cert* certificate, const Subject& subject) {
+Result<> set_extensions(mbedtls_x509write_cert* certificate, const Subject& subject, KeyType key_type) {
+  // The oldest devices have no ECDHE, and encrypt their secret with the server's key.
+  const unsigned leaf_usage =
+      MBEDTLS_X509_KU_DIGITAL_SIGNATURE | (key_type == KeyType::rsa ? MBEDTLS_X509_KU_KEY_ENCIPHERMENT : 0);
   int code = mbedtls_x509write_crt_set_basic_constraints(certificate, subject.authority, subject.authority ? 0 : -1);
   if (code == 0)
     code = mbedtls_x509write_crt_set_key_usage(
-        certificate, subject.authority ? MBEDTLS_X509_KU_KEY_CERT_SIGN | MBEDTLS_X509_KU_CRL_SIGN
-                                       : MBEDTLS_X509_KU_DIGITAL_SIGNATURE);
+        certificate, subject.authority ? MBEDTLS_X509_KU_KEY_CERT_SIGN | MBEDTLS_X509_KU_CRL_SIGN : leaf_usage);
   if (code == 0) code = mbedtls_x509write_crt_set_subject_key_identifier(certificate);
   if (code == 0) code = mbedtls_x509write_crt_set_authority_key_identifier(certificate);
   auto extension = [&](const char* oid, size_t oid_size, const std::string& value) {
@@ -83,7 +85,7 @@ Result<std::string> sign(const Subject& subject, mbedtls_pk_context* subject_key
   if (code == 0)
     code = mbedtls_x509write_crt_set_validity(certificate.get(), subject.from.c_str(), subject.until.c_str());
   if (code != 0) return pki_failed("certificate", code);
-  PH_TRY(set_extensions(certificate.get(), subject));
+  PH_TRY(set_extensions(certificate.get(), subject, key_type_of(subject_key)));
   std::array<unsigned char, kPkiPemMax> pem{};
   code = mbedtls_x509write_crt_pem(certificate.get(), pem.data(), pem.size(), mbedtls_ctr_drbg_random, generator.get());
   if (code != 0) return pki_failed("certificate", code);
@@ -194,16 +196,16 @@ Result<> Authority::read(const std::string& directory, mbed::Generator& generato
   return fail(pki_errors::bad_ca, directory + "/ca.key is not the key of " + directory + "/ca.crt");
 }
 
-Result<PkiIssued> pki_init(const std::string& directory) {
+Result<PkiIssued> pki_init(const std::string& directory, KeyType key_type) {
   WallTime now = wall_now();
-  return pki_init(directory, {now - kClockTolerance, now + kCaValidity});
+  return pki_init(directory, {now - kClockTolerance, now + kCaValidity}, key_type);
 }
 
-Result<PkiIssued> pki_init(const std::string& directory, PkiValidity validity) {
+Result<PkiIssued> pki_init(const std::string& directory, PkiValidity validity, KeyType key_type) {
   if (::mkdir(directory.c_str(), 0700) != 0 && errno != EEXIST) return fail_errno(pki_errors::failed, directory, errno);
   mbed::Generator generator;
   mbed::Key key;
-  PH_TRY(make_key(key.get(), generator));
+  PH_TRY(make_key(key.get(), generator, key_type));
   Subject subject;
   // A name of its own: certificates of two CAs of one site must not look as if one had signed both.
   subject.subject = subject.issuer = "O=posthouse,CN=posthouse CA " + to_hex(random_bytes(4));
@@ -220,7 +222,7 @@ Result<PkiIssued> pki_issue(const std::string& directory, const PkiRequest& requ
 Result<PkiIssued> pki_issue(const std::string& directory, const PkiRequest& request, PkiValidity validity) {
   mbed::Generator generator;
   mbed::Key key;
-  PH_TRY(make_key(key.get(), generator));
+  PH_TRY(make_key(key.get(), generator, request.key_type));
   PH_ASSIGN(const Certified made, certify(directory, request, validity, key.get(), generator));
   PH_ASSIGN(PkiIssued issued, store(directory, request.name, key.get(), made.certificate));
   PH_TRY(record(directory, made.certificate));

@@ -1,9 +1,9 @@
 // A small certificate authority, for fleets that have none: `pki init DIR`, `pki issue DIR NAME` and `pki sign DIR`.
 //
-// Files in DIR, PEM, none ever overwritten: ca.key and ca.crt; NAME.key and NAME.crt for each issued name. Keys are EC
-// P-256, mode 0600; certificates 0644. A file is on disk when the call returns, or not there at all.
+// Files in DIR, PEM, none ever overwritten: ca.key and ca.crt; NAME.key and NAME.crt for each issued name. Keys have
+// mode 0600, certificates 0644. A file is on disk when the call returns, or not there at all.
 //
-// Certificates: X.509 v3, ECDSA with SHA-256, random serial numbers of 127 bits. The CA may sign leaves only (path
+// Certificates: X.509 v3, SHA-256, random serial numbers of 127 bits. The CA may sign leaves only (path
 // length 0). NAME is the common name and an alternative name, beside the requested ones. RFC 5280. The subject names
 // the role of a leaf: O=posthouse, OU=node or OU=client. A node may serve and connect, and open links; a client may
 // only connect, for example to an MQTT listener, and no node accepts a link from it.
@@ -32,6 +32,9 @@ inline constexpr auto kLeafValidity = std::chrono::days(825);
 /// Certificates begin this long before they are made: clocks of a fleet differ.
 inline constexpr auto kClockTolerance = std::chrono::hours(24);
 
+/// P-256, or RSA with 2,048 bits for devices that have no ECDSA.
+enum class KeyType : uint8_t { elliptic, rsa };
+
 struct PkiValidity {
   WallTime from;
   WallTime until;
@@ -42,6 +45,7 @@ struct PkiRequest {
   std::vector<std::string> dns;                              // further host names; "*.site.example" is allowed
   std::vector<std::string> ip;                               // further addresses, IPv4 or IPv6
   port::CertificateRole role = port::CertificateRole::node;  // none: the subject names no role
+  KeyType key_type = KeyType::elliptic;                      // only for pki_issue()
 };
 
 struct PkiIssued {
@@ -50,8 +54,8 @@ struct PkiIssued {
 };
 
 /// Makes DIR (its parent must exist), a key and a self-signed CA certificate.
-Result<PkiIssued> pki_init(const std::string& directory);
-Result<PkiIssued> pki_init(const std::string& directory, PkiValidity validity);
+Result<PkiIssued> pki_init(const std::string& directory, KeyType key_type = KeyType::elliptic);
+Result<PkiIssued> pki_init(const std::string& directory, PkiValidity validity, KeyType key_type = KeyType::elliptic);
 /// Makes a key and a certificate signed by DIR's CA. Never valid longer than the CA.
 Result<PkiIssued> pki_issue(const std::string& directory, const PkiRequest& request);
 Result<PkiIssued> pki_issue(const std::string& directory, const PkiRequest& request, PkiValidity validity);

@@ -268,7 +268,7 @@ bool pki_renewal_waits(const PkiPlace& place) {
 }
 
 Result<PkiRequested> pki_request(const PkiPlace& place, const std::vector<std::string>& dns,
-                                 const std::vector<std::string>& ip, bool renew) {
+                                 const std::vector<std::string>& ip, bool renew, std::optional<KeyType> key_type) {
   PH_ASSIGN(const std::string directory, directory_of(place));
   const bool complete = exists(place.key) && exists(place.certificate);
   if (complete && !renew)
@@ -282,8 +282,14 @@ Result<PkiRequested> pki_request(const PkiPlace& place, const std::vector<std::s
   if (exists(out.key_file)) {
     if (const auto read = read_key(out.key_file, key, generator); !read)
       return fail(pki_errors::failed, read.error().detail);
+    if (key_type && *key_type != key_type_of(key.get()))
+      return fail(pki_errors::exists, out.key_file +
+                                          " has another type, and waits for its certificate; install one, "
+                                          "and then use --renew");
   } else {
-    PH_TRY(make_key(key.get(), generator));
+    mbed::Key old;
+    const bool has_old = complete && read_key(place.key, old, generator);
+    PH_TRY(make_key(key.get(), generator, key_type.value_or(has_old ? key_type_of(old.get()) : KeyType::elliptic)));
     out.created = true;
   }
   PkiRequest names{place.node, dns, ip};

@@ -11,6 +11,7 @@
 #pragma once
 
 #include <boost/json/object.hpp>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -52,9 +53,9 @@ struct PkiRequested {
 
 /// Returns a request for a certificate with the names. Makes the key, and its directory, if there is none; a key
 /// without a certificate is used again. If the node has both, `renew` makes a new key beside the old one. A key that
-/// exists is never overwritten.
+/// exists is never overwritten. Without `key_type`, a renewed key has the type of the old one, and a first one is EC.
 Result<PkiRequested> pki_request(const PkiPlace& place, const std::vector<std::string>& dns,
-                                 const std::vector<std::string>& ip, bool renew);
+                                 const std::vector<std::string>& ip, bool renew, std::optional<KeyType> key_type = {});
 
 /// Installs the certificate of this node from `pem`, which may also hold intermediate certificates and authorities; at
 /// most kPkiInstallMax bytes. Without an authority in `pem` the present ones stay. The certificate must belong to a key

@@ -7,6 +7,7 @@
 #include "io/text_file.h"
 #include "io/tls/fleet_keys.h"
 #include "io/tls/pki_files.h"
+#include "io/tls/pki_request.h"
 #include "io/tls/pki_revocation.h"
 
 namespace ph::io {
@@ -25,6 +26,11 @@ bool is_revoked(const std::string& directory, const PkiCertificate& certificate)
   });
 }
 
+bool has_key_type(const CertificateFacts& certificate, KeyType type) {
+  mbed::Certificates parsed;
+  return mbed::parse_certificate(parsed, certificate.der) == 0 && key_type_of(&parsed->pk) == type;
+}
+
 }  // namespace
 
 std::optional<PkiIssued> pki_find_issued(const std::string& directory, const PkiRequest& request, WallTime now) {
@@ -33,6 +39,7 @@ std::optional<PkiIssued> pki_find_issued(const std::string& directory, const Pki
   const auto shown = pki_read(pem);
   const auto facts = certificate_facts(pem);
   if (!shown || !facts || facts->self_signed || facts->until <= now) return std::nullopt;
+  if (!has_key_type(*facts, request.key_type)) return std::nullopt;
   const auto is_named = [&pem](const std::string& host) { return names_host(pem, host); };
   std::set<std::string> wanted(request.dns.begin(), request.dns.end()),
       present(shown->names.begin(), shown->names.end());

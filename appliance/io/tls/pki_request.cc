@@ -225,7 +225,20 @@ Result<> check_common_name(const std::string& name) {
                                         std::to_string(kCommonNameMax) + ", and not \"ca\"");
 }
 
-Result<> make_key(mbedtls_pk_context* key, mbed::Generator& generator) {
+KeyType key_type_of(const mbedtls_pk_context* key) {
+  return mbedtls_pk_can_do(key, MBEDTLS_PK_RSA) != 0 ? KeyType::rsa : KeyType::elliptic;
+}
+
+Result<> make_key(mbedtls_pk_context* key, mbed::Generator& generator, KeyType type) {
+  if (type == KeyType::rsa) {
+    constexpr int kExponent = 65537;
+    int code = mbedtls_pk_setup(key, mbedtls_pk_info_from_type(MBEDTLS_PK_RSA));
+    if (code == 0)
+      code =
+          mbedtls_rsa_gen_key(mbedtls_pk_rsa(*key), mbedtls_ctr_drbg_random, generator.get(), kRsaBitsMin, kExponent);
+    if (code != 0) return pki_failed("key", code);
+    return {};
+  }
   if (int code = mbedtls_pk_setup(key, mbedtls_pk_info_from_type(MBEDTLS_PK_ECKEY))) return pki_failed("key", code);
   if (int code =
           mbedtls_ecp_gen_key(MBEDTLS_ECP_DP_SECP256R1, mbedtls_pk_ec(*key), mbedtls_ctr_drbg_random, generator.get()))

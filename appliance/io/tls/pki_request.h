@@ -56,8 +56,8 @@ struct Subject {
 Result<std::string> sign_certificate(Subject subject, PkiValidity validity, mbed::Key& key, mbed::Key& issuer_key,
                                      mbed::Generator& generator);
 
-/// Makes an EC key on P-256.
-Result<> make_key(mbedtls_pk_context* key, mbed::Generator& generator);
+Result<> make_key(mbedtls_pk_context* key, mbed::Generator& generator, KeyType type = KeyType::elliptic);
+KeyType key_type_of(const mbedtls_pk_context* key);
 Result<std::string> pem_block(const std::string& label, ByteView der);
 /// Returns the certificate as PEM, without the ones that follow it in the list.
 Result<std::string> to_pem(const mbedtls_x509_crt* certificate);
