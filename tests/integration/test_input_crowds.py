@@ -38,7 +38,7 @@ def check_healthy(node, count):
     memory_limit.assert_survives(node)
 
 
-@pytest.mark.parametrize("kind", [kind for kind in KINDS if kind is not Chunked])  # docs/guarantees.md has that fault
+@pytest.mark.parametrize("kind", KINDS)
 def test_stalled_senders_delay_nobody(net, kind):
     """They stall after the head, after 100 kB and before the last byte, also at the address of the healthy one."""
     node = hard.gateway(net)

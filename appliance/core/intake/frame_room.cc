@@ -8,7 +8,8 @@
 namespace ph::relay {
 
 size_t FrameRoom::limit_of(const Frame& frame) const {
-  return frame.size <= kSmallBytes ? bytes_max_ : bytes_max_ / 8 * 7;
+  if (frame.size <= kSmallBytes) return bytes_max_;
+  return frame.size <= 4 * kSmallBytes ? bytes_max_ / 16 * 15 : bytes_max_ / 8 * 7;
 }
 
 bool FrameRoom::fits(const Frame& frame) const {
@@ -46,7 +47,9 @@ void FrameRoom::set_waiting(Frame& frame, bool waits) {
 
 void FrameRoom::give(Frame& frame, bool outside) {
   if (outside) outside_ = &frame;
-  set_room(frame, outside ? 0 : std::min(frame.size, kEarned * frame.bytes), frame.slow);
+  // A quick frame that has waited would otherwise lose its turn again to those that come later.
+  const size_t earned = frame.waits && !frame.slow ? frame.size : std::min(frame.size, kEarned * frame.bytes);
+  set_room(frame, outside ? 0 : earned, frame.slow);
   if (frame.waits) woken_.push_back(frame.connection);
   set_waiting(frame, false);
 }
@@ -97,13 +100,18 @@ bool FrameRoom::release(uint64_t connection) {
   return true;
 }
 
-/// The oldest frame has the first choice. A younger one passes it only with a smaller rest.
+/// The smallest frame has the first choice, and among equal ones the oldest. The place outside keeps that fair.
 void FrameRoom::give_to_waiting() {
   if (waiting_ == 0) return;
+  std::vector<Frame*> fitting;
+  for (auto& [number, frame] : frames_)
+    if (frame.waits && fits(frame)) fitting.push_back(&frame);
+  std::ranges::stable_sort(fitting, {}, &Frame::size);
+  for (Frame* const frame : fitting)
+    if (fits(*frame)) give(*frame, false);
   Frame* oldest = nullptr;
   bool room_returns = false;
   for (auto& [number, frame] : frames_) {
-    if (frame.waits && fits(frame)) give(frame, false);
     if (frame.waits && !outside_ && frame.size > (frame.slow ? slow_limit() : limit_of(frame))) give(frame, true);
     if (frame.waits && !oldest) oldest = &frame;
     room_returns = room_returns || (!frame.waits && frame.room > 0);
@@ -142,7 +150,8 @@ FrameRoom::Frame* FrameRoom::longest_waiting(bool slow) {
 /// A quick frame waits. Takes back what slow frames have got while they were quick: the place outside, and the room
 /// beyond their part.
 void FrameRoom::make_way(std::vector<uint64_t>& ended) {
-  if (outside_ && outside_->slow && slow_ + outside_->bytes <= slow_limit() && used_ + outside_->bytes <= bytes_max_) {
+  if (outside_ && outside_->slow && slow_ + outside_->bytes <= slow_limit() &&
+      used_ + outside_->bytes <= limit_of(*outside_)) {
     Frame& frame = *std::exchange(outside_, nullptr);
     set_room(frame, frame.bytes, true);
   }

@@ -90,6 +90,17 @@ TEST(FrameRoom, slow_senders_all_finish_and_delay_no_quick_one) {
   }
 }
 
+TEST(FrameRoom, a_frame_that_stands_still_is_ended_only_when_another_one_waits) {
+  Sources sources;
+  sources.add(3, {.size = 16 * kMega, .rate = 100 * kMega, .stalls_at = 16 * kMega - 1});
+  sources.run(60);
+  for (const Source& source : sources.all) EXPECT_EQ(source.ended, 0U);
+  const size_t other = sources.add(1, {.size = 16 * kMega, .rate = 100 * kMega});
+  sources.run(2);
+  EXPECT_GT(sources.all[other].frames, 0U);
+  EXPECT_EQ(sources.all[0].ended, 1U);
+}
+
 TEST(FrameRoom, one_peer_leaves_a_part_of_the_room_for_slow_frames) {
   FrameRoom room(kRoom);
   for (uint64_t connection = 0; connection <= 40; ++connection)
@@ -101,6 +112,29 @@ TEST(FrameRoom, one_peer_leaves_a_part_of_the_room_for_slow_frames) {
     granted += room.reserve(connection, "many", 2 * FrameRoom::kFreeBytes, kMega) ? 1 : 0;
   EXPECT_EQ(granted, 22U);
   EXPECT_TRUE(room.reserve(40, "other", 2 * FrameRoom::kFreeBytes, kMega));
+}
+
+TEST(FrameRoom, any_crowd_stays_within_the_bound_and_small_frames_pass) {
+  for (uint64_t seed = 1; seed <= 40; ++seed) {
+    SCOPED_TRACE(seed);
+    Random random(seed);
+    Sources sources;
+    for (uint64_t kinds = 1 + random.below(4); kinds > 0; --kinds) {
+      const size_t size = kMega + random.below(15 * kMega);
+      sources.add(1 + random.below(40), {.size = size,
+                                         .rate = 10'000UL << random.below(12),
+                                         .burst = random.below(2) * random.below(size),
+                                         .stalls_at = random.below(2) == 0 ? SIZE_MAX : random.below(size)});
+    }
+    const size_t small = sources.add(1, {.size = 300'000, .rate = kMega});
+    const size_t large = sources.add(1, {.size = 2 * kMega, .rate = 10 * kMega});
+    sources.run(120);
+    EXPECT_EQ(sources.all[small].longest_wait, 0U);
+    EXPECT_LE(sources.all[large].longest_wait, (FrameRoom::kStillSeconds + 5) * kTicksOfSecond);
+    EXPECT_EQ(sources.all[large].ended, 0U);
+    for (size_t index = 0; index < sources.all.size(); ++index) sources.room.release(index);
+    EXPECT_EQ(sources.room.bytes() + sources.room.waiting(), 0U);
+  }
 }
 
 TEST(LineParts, a_long_string_has_the_same_escapes_in_pieces_and_stops_at_its_limit) {
