@@ -147,11 +147,15 @@ template <class T>
 std::string pack(const T& value) {
   std::string out;
   size_t may_end = std::string::npos;
+  const auto may_omit = [&] {
+    return may_end <= out.size() && out.find_first_not_of('\0', may_end) == std::string::npos;
+  };
   const auto put_member = [&]<class Member>(const Member& member) {
-    if constexpr (std::is_same_v<Member, MayEnd>)
-      may_end = out.size();
-    else
+    if constexpr (std::is_same_v<Member, MayEnd>) {
+      if (!may_omit()) may_end = out.size();
+    } else {
       fields_detail::put(out, member);
+    }
   };
   const auto put_members = [&](const auto& whole) {
     out.reserve(out.size() + fields_detail::size_of_members(whole));  // instead of three allocations for 100 bytes
@@ -163,7 +167,7 @@ std::string pack(const T& value) {
     put_varint(out, value.index());
     std::visit(put_members, value);
   }
-  if (may_end < out.size() && out.find_first_not_of('\0', may_end) == std::string::npos) out.resize(may_end);
+  if (may_omit()) out.resize(may_end);
   return out;
 }
 
