@@ -100,13 +100,13 @@ bool FrameRoom::release(uint64_t connection) {
   return true;
 }
 
-/// The smallest frame has the first choice, and among equal ones the oldest. The place outside keeps that fair.
+/// The class of the smallest frames has the first choice, and in a class the oldest. The place outside keeps that fair.
 void FrameRoom::give_to_waiting() {
   if (waiting_ == 0) return;
   std::vector<Frame*> fitting;
   for (auto& [number, frame] : frames_)
     if (frame.waits && fits(frame)) fitting.push_back(&frame);
-  std::ranges::stable_sort(fitting, {}, &Frame::size);
+  std::ranges::stable_sort(fitting, std::greater(), [this](const Frame* frame) { return limit_of(*frame); });
   for (Frame* const frame : fitting)
     if (fits(*frame)) give(*frame, false);
   Frame* oldest = nullptr;
@@ -139,10 +139,12 @@ void FrameRoom::measure(Frame& frame) {
     set_room(frame, std::min(frame.room, frame.bytes), true);
 }
 
+/// The wait counts relative to the size, so that a frame does not queue behind each larger one that will stall.
 FrameRoom::Frame* FrameRoom::longest_waiting(bool slow) {
   Frame* found = nullptr;
   for (auto& [number, frame] : frames_)
-    if (frame.waited >= kPatienceSeconds && frame.slow == slow && (!found || frame.waited > found->waited))
+    if (frame.waited >= kPatienceSeconds && frame.slow == slow &&
+        (!found || frame.waited * found->size > found->waited * frame.size))
       found = &frame;
   return found;
 }
@@ -174,6 +176,11 @@ std::vector<uint64_t> FrameRoom::review() {
   for (const uint64_t connection : ended) erase(connection);
   Frame* patient = longest_waiting(false);
   if (patient) make_way(ended);
+  // Quick frames can keep the room so full that the slow one outside never moves in, and it may need hours.
+  if (patient && patient->waited > kStillSeconds && outside_ && outside_->slow) {
+    ended.push_back(outside_->connection);
+    erase(ended.back());
+  }
   if (!patient) patient = longest_waiting(true);
   if (patient && !outside_) give(*patient, !fits(*patient));
   give_to_waiting();
