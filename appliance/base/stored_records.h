@@ -279,6 +279,9 @@ inline constexpr Kind kKinds[] = {
     {"fleet_desired", rows("x/f/w/"), as("fleet_row"), "0.3.0", skip, skip},
     {"fleet_reported", rows("x/f/s/"), as("fleet_row"), "0.3.0", skip, skip},
     {"fleet_kept_document", rows("x/f/t/"), as("fleet_row"), "0.3.0", skip, skip},
+    {"fleet_device_change", rows("x/f/v/"), as("fleet_row"), "0.5.0", skip, skip},
+    {"fleet_seen_device", rows("fleet-devices/"), as("fleet_row"), "0.5.0", skip, skip},
+    {"fleet_own_device", rows("x/v/"), as("fleet_row"), "0.5.0", skip, skip},
     {"fleet_action", rows("fleet-actions/"), as("fleet_row"), "0.3.0", skip, skip},
     {"fleet_result", rows("fleet-results/"), as("fleet_row"), "0.3.0", skip, skip},
 };

@@ -61,6 +61,7 @@ void add_fleet_verbs(CLI::App& app, int& code) {
                     "remove gateways from the list and end their alarms, until their next contact", forget_gateways),
       "NAME", o->name, "name of the gateway, or a pattern such as 'shop-1*'");
   add_enrolment_verbs(*fleet, code);
+  add_device_verbs(*fleet, code);
   add_rollout_verbs(*fleet, code);
   add_action_verbs(*fleet, code);
 }

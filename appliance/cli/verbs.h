@@ -22,6 +22,7 @@ void add_flush_verb(CLI::App& app, int& code);
 void add_enrolment_verbs(CLI::App& fleet, int& code);
 void add_rollout_verbs(CLI::App& fleet, int& code);
 void add_action_verbs(CLI::App& fleet, int& code);
+void add_device_verbs(CLI::App& fleet, int& code);
 void add_journal_verb(CLI::App& app, int& code);
 void add_message_verbs(CLI::App& app, int& code);
 void add_migrate_verbs(CLI::App& app, int& code);

@@ -31,6 +31,8 @@ Fleet::Fleet(const node::Assembly& assembly, const node::Ports& ports, const Tls
       member_(host_, loop_, ports.crypto, revocations_, receipts_),
       passed_on_(
           host_, member_, parts_.jobs, [this] { return parts_.update_files(); }, requests_),
+      devices_(parts_, host_, manager_.enrolments(),
+               [this]() -> const settings::Fleet& { return parts_.in_use().fleet; }),
       states_(assembly.storage().id(), registry_, loop_, assembly.peers()),
       reloads_(assembly.events().watch([this](bool) { states_.restart(); })) {
   desk_.serve = std::bind_front(&Fleet::serve, this);
@@ -60,6 +62,7 @@ void Fleet::configure() {
   manager_.configure();
   member_.configure();
   passed_on_.configure();
+  devices_.configure();
 }
 
 void Fleet::use_revocations() {
@@ -76,6 +79,7 @@ void Fleet::serve(link::Ask ask, const link::OnAnswer& done) {
   const settings::Settings& used = parts_.in_use();
   if (!is_name(ask.origin)) return counted(link::Answer::refused("the request has no valid name"));
   if (used.fleet.manager && manager_.identities().serve(ask, counted)) return;
+  if (used.fleet.manager && devices_.desk().serve(ask, counted)) return;
   if (used.fleet.manager) return manager_.desk().serve(ask, counted);
   if (!used.fleet.upstream.empty()) return passed_on_.relay(std::move(ask), counted);
   counted(link::Answer::unavailable(used.node.name + " has neither [fleet.manager] nor fleet.upstream"));
@@ -87,6 +91,7 @@ void Fleet::tick() {
   if (parts_.in_use().fleet.manager) manager_.identities().tick();
   member_.tick();
   receipts_.save();
+  devices_.tick();
   registry_.sweep(loop_.now());
   if (assembly_.storage().data_reserve().room()) store_.save_some();  // the reserve is for the cursors of events
   if (cluster_rows_) cluster_rows_->pull();
@@ -117,6 +122,7 @@ void Fleet::add_routes(http::Router& router) {
   manager_.add_routes(router);
   manager_.desk().add_routes(router);
   passed_on_.add_routes(router);
+  devices_.add_routes(router);
 }
 
 void Fleet::add_alarms(std::vector<admin::Alarm>& to) const {
@@ -148,7 +154,7 @@ std::optional<admin::Numbers> Fleet::numbers() const {
 }
 
 std::string Fleet::gateway_metrics() const {
-  return in_use() ? fleet::gateway_metrics(registry_, now()) : "";
+  return in_use() ? fleet::gateway_metrics(registry_, now()) + devices_.metrics() : "";
 }
 
 }  // namespace ph

@@ -10,6 +10,7 @@
 
 #include "core/fleet/summary.h"
 #include "daemon/fleet_desk.h"
+#include "daemon/fleet_devices.h"
 #include "daemon/fleet_member.h"
 #include "daemon/lazy_jobs.h"
 #include "node/assembly.h"
@@ -63,6 +64,7 @@ class Fleet {
   FleetDesk manager_;
   fleet::Member member_;
   fleet::MemberRequests passed_on_;
+  FleetDevices devices_;
   relay::LinkStates states_;
   std::shared_ptr<void> reloads_;  // handle of EventPlane::watch()
 };

@@ -52,6 +52,9 @@ class Access {
   admin::AccessApi& api() { return *api_; }
   admin::ApiLogin& api_login() { return *api_login_; }
 
+  /// Gets each user that has connected, or with a reason each that has left. May be null.
+  std::function<void(const std::string& user, std::string reason)> on_visit;
+
  private:
   Access() = default;
   void set_tokens(AccessMaterial& material);

@@ -129,6 +129,12 @@ Result<broker::BrokerOptions> BrokerPlane::options_of(const settings::Settings& 
   options.security.jobs = ports_.broker.jobs;
   options.security.secret = secret_;
   options.security.on_flapping = ban_flapping(ports_.loop, access_, settings.broker.access.flapping.ban_time);
+  if (settings.fleet.allows("config"))
+    options.security.on_visit = [&loop = ports_.loop, &access = access_](ByteView user, ByteView reason) {
+      loop.post([&access, user = std::string(user), reason = std::string(reason)] {
+        if (access.on_visit) access.on_visit(user, reason);
+      });
+    };
   options.on_filters = [&loop = ports_.loop, &events = events_] {
     loop.post([&events] { events.interest().filters_changed(); });
   };

@@ -99,6 +99,12 @@ groups:
         annotations:
           summary: "The gateway {{ $labels.gateway }} is silent"
           description: "posthouse fleet show {{ $labels.gateway }} has its last report."
+      - alert: PosthouseDevicesOffline
+        expr: max by (gateway) (posthouse_fleet_gateway_devices_overdue) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} devices of the gateway {{ $labels.gateway }} have been offline for too long"
+          description: "posthouse fleet devices list {{ $labels.gateway }} --state overdue names them."
       - alert: PosthouseGatewayAlarm
         expr: max by (gateway, severity) (posthouse_fleet_gateway_alarm_severity)
         for: 5m

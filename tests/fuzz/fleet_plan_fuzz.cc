@@ -4,6 +4,7 @@
 #include "core/fleet/action.h"
 #include "core/fleet/clock_offset.h"
 #include "core/fleet/course.h"
+#include "core/fleet/devices.h"
 #include "core/fleet/line_diff.h"
 #include "core/fleet/receipts.h"
 #include "core/fleet/value_table.h"
@@ -54,6 +55,18 @@ void check_actions(ByteView bytes) {
   (void)peer::unpack<fleet::UsedSerials>(bytes);
 }
 
+void check_devices(ByteView bytes) {
+  if (const auto devices = peer::unpack<fleet::SignedDevices>(bytes))
+    PH_ASSERT(!fleet::read_devices(*devices, [](ByteView, ByteView) { return false; }), "a device needs a signature");
+  const auto report = peer::unpack<fleet::DeviceReport>(bytes);
+  if (!report || !report->is_valid()) return;
+  fleet::DeviceRevocation sum{"device"};
+  for (const fleet::DeviceStatus& each : report->devices) {
+    sum.merge(each.revocation);
+    PH_ASSERT(sum.is_valid() && sum.ends(each.revocation.through, {}), "a revocation only grows, within its bounds");
+  }
+}
+
 /// Each byte is the report of one of eight gateways, or an act of the manager.
 void check_reports(ByteView bytes) {
   using fleet::Phase;
@@ -99,6 +112,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   const ByteView bytes(reinterpret_cast<const char*>(data), size);
   check_messages(bytes);
   check_actions(bytes);
+  check_devices(bytes);
   check_reports(bytes);
   check_files(bytes);
   return 0;

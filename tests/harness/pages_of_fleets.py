@@ -117,13 +117,13 @@ def the_three_jobs_of_the_readme(reader, site):
     for name in "fra", "sin", *shops:
         appliance(site, name).run("mkdir /srv/till")
 
-    def connects(shop, device):
-        return operator.attempt(f"mosquitto_pub -h {shop}.example -p 8883 --cafile fleet-fra/issuer.crt -q 1 -t local/test -n "
-                                f"--cert fleet-fra/authority/{device}.crt --key fleet-fra/authority/{device}.key").returncode == 0
+    def connects(device):
+        files = f"fleet-fra/devices/shop-1/{device}"
+        return operator.attempt("mosquitto_pub -h shop-1.example -p 8883 --cafile fleet-fra/issuer.crt -q 1 -t local/test -n "
+                                f"--cert {files}.crt --key {files}.key").returncode == 0
 
     def wait_admitted(device, admitted=True):
-        for shop in shops:
-            wait_until(lambda shop=shop: connects(shop, device) == admitted, POLLS, f"{device} at {shop}", step=2)
+        wait_until(lambda: connects(device) == admitted, POLLS, device, step=2)
     reader.save("certificate_names", "fleet-fra/gateways.csv")
     reader.append("[[agent.directory]]", "fleet-fra/gateway.toml")
     reader.until("mosquitto_pub")
@@ -144,11 +144,20 @@ def the_three_jobs_of_the_readme(reader, site):
     site["shop-1"].start(FLEET_AGENT)
     wait_admitted("press-1")
 
-    operator.run("posthouse pki issue fleet-fra/authority press-2 --role client")
-    operator.run("""echo 'soak = "10s"' >> fleet-fra/fleet.toml""")
     reader.finish()
     wait_admitted("press-1", False)
     wait_admitted("press-2")
+
+
+@stage("devices.md")
+def devices(reader, site):
+    fra = reader.on(fleet(site, "shop-1", "shop-2"))
+    fra.write("fleet-fra/gateways.csv", "name\nshop-1\nshop-2\n")
+    reader.save("gateway,name", "devices.csv")
+    reader.finish()
+    wait_for_output(fra, "posthouse fleet devices list --state pending", "no devices", POLLS)
+    wait_for_output(site["shop-2"], "posthouse users list", "scale-1")
+    wait_for_output(site["shop-1"], "posthouse ban list", "press-2")
 
 
 @stage("enrolment.md")

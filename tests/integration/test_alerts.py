@@ -60,6 +60,12 @@ def test_a_silent_shop_raises_one_alert_for_a_whole_cluster(tmp_path):
     evaluate(tmp_path, [one_alert("silent", series, "error")])
 
 
+def test_overdue_devices_raise_one_alert_for_a_whole_cluster(tmp_path):
+    series = [(f'posthouse_fleet_gateway_devices_overdue{{instance="{node}",gateway="{shop}"}}', values)
+              for node in "abc" for shop, values in (("shop-1", "7x30"), ("shop-2", "0x30"))]
+    evaluate(tmp_path, [one_alert("overdue", series, "warning")])
+
+
 def test_the_alarm_of_a_gateway_keeps_its_severity(tmp_path):
     def series(severity):
         return [('posthouse_fleet_gateway_alarms{gateway="shop"}', "2x30"),

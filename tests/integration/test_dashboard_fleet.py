@@ -10,6 +10,7 @@ from harness import fleet, writers
 from harness.chromium import Chromium, installed
 from harness.client import Session
 from harness.dashboard_client import add_account
+from harness.fleet_devices import Devices
 from harness.managed import TEMPLATE, TO_FILES, wait_enrolled
 from harness.path_audit import deliver, wipe
 from harness.waiting import wait_until
@@ -86,8 +87,11 @@ def test_an_operator_resumes_a_rollout_and_revokes_a_gateway(shops, net):
     shops.wait_phases("done", "done", *["pending"] * 4)
     (refusing,) = shops.start_gateways("shop-3", allow="update")
     shops.wait_phases("done", "done", "refused", *["pending"] * 3)
+    Devices(shops).add("shop-1", "press-1")
     with contextlib.closing(Chromium()) as browser:
         browser.sign_in(manager)
+        browser.run("showsView", "fleet?tab=devices", "Offline", LOOKS)
+        browser.run("revokesDevice", "press-1")
         browser.run("showsView", "fleet?tab=rollouts", "Refused", LOOKS)
         browser.run("resumesRollout", "shops", 'lacks "config"')
         browser.run("revokesGateway", "shop-3", "shop-6")

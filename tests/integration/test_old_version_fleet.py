@@ -2,6 +2,7 @@
 import subprocess
 
 from harness import fleet, levels, previous
+from harness.fleet_devices import Devices
 from harness.fleet_scenarios import check_missed_rotations, check_replacement_behind_relay, check_signed_names
 from harness.fleet_verbs import must
 from harness.identities import back_up, restore, wait_states
@@ -33,6 +34,27 @@ def test_gateways_of_both_versions_enrol_take_a_plan_and_deliver(shops, program,
     shops.check_delivered()
     versions = {node.name: previous.version_of(node.program) for node in (relay, *gateways)}
     wait_until(lambda: {name: row["version"] for name, row in fleet.gateways(manager).items()} == versions, 60, step=0.2)
+
+
+def test_devices_pass_an_old_relay_and_an_old_gateway_admits_no_more(shops, old):
+    shops.add_manager().start()
+    relay, devices = shops.add_relay(), Devices(shops)
+    relay.program = old
+    shop = devices.start_gateway("shop-1", via=relay.start())
+    wait_enrolled(shop)
+    shops.describe([shop])
+    devices.save_keys()
+    devices.apply("import", text="gateway,name,credential\nshop-1,press,\nshop-1,till,password\nshop-1,stolen,password\n")
+    devices.settle()
+    devices.revoke("shop-1", "stolen")
+    devices.settle()
+
+    def admitted():
+        return [name for name in ("press", "till", "stolen") if devices.admits(shop, devices.credential(f"shop-1/{name}"))]
+    assert admitted() == ["press", "till"]
+    shop.program = old
+    shop.restart()
+    assert admitted() == ["till"]
 
 
 def test_a_manager_keeps_its_fleet_over_an_upgrade_and_a_rollback(shops, program, old):

@@ -15,9 +15,16 @@ from harness.sparkplug import BIRTH, Program
 from harness.waiting import wait_until
 
 DATACENTERS, SHOPS = ("fra", "sin"), {"shop-1": "berlin", "shop-2": "lisbon"}
-FILES = {"ca": "fleet-fra/issuer.crt", "cert": "fleet-fra/authority/press-1.crt", "key": "fleet-fra/authority/press-1.key"}
-LOGIN = "-p 8883 --cafile {ca} --cert {cert} --key {key} -q 1".format(**FILES)
 POLLS = 200  # seconds for a few rounds of fleet.poll
+
+
+def files_of(shop, device="press-1"):
+    return {"ca": "fleet-fra/issuer.crt", "cert": f"fleet-fra/devices/{shop}/{device}.crt",
+            "key": f"fleet-fra/devices/{shop}/{device}.key"}
+
+
+def login_at(shop, device="press-1", of=None):
+    return "-h {shop}.example -p 8883 --cafile {ca} --cert {cert} --key {key} -q 1".format(shop=shop, **files_of(of or shop, device))
 
 
 @pytest.fixture
@@ -64,7 +71,7 @@ class Job:
 
     def wait_verified(self, shop):
         def attempt():
-            return self.operator.attempt(f"mosquitto_pub -h {shop}.example {LOGIN} -t local/test -n")
+            return self.operator.attempt(f"mosquitto_pub {login_at(shop)} -t local/test -n")
         wait_until(lambda: attempt().returncode == 0, POLLS, lambda: str(attempt()), step=1)
 
     def wait_done(self):
@@ -76,10 +83,10 @@ class Job:
         """Each shop sends a message and a line, and gets a command. Both datacenters have all events so far, each once."""
         for shop, town in SHOPS.items():
             self.wait_verified(shop)
-            self.operator.run(f"mosquitto_pub -h {shop}.example {LOGIN} -t responses/press-1/door -m {mark}")
+            self.operator.run(f"mosquitto_pub {login_at(shop)} -t responses/press-1/door -m {mark}")
             self.site[shop].run(f"echo {mark} >> /srv/till/sales.log")
             self.sent.append((shop, town, mark))
-            device = f"mosquitto_sub -h {shop}.example {LOGIN} -c -i door-{mark} -t commands/press-1/{mark}"
+            device = f"mosquitto_sub {login_at(shop)} -c -i door-{mark} -t commands/press-1/{mark}"
             self.operator.run(f"{device} -E")
             self.site["fra"].run(f"posthouse publish gateways/{shop}/commands/press-1/{mark} for-{shop} --qos 1")
             assert self.operator.run(f"{device} -C 1 -W 100") == f"for-{shop}\n"
@@ -96,7 +103,7 @@ class Job:
             host = stack.enter_context(contextlib.closing(Program("host", 1883, fra.folder, fra, GROUP="shop-1")))
             before = len(self.stored("sin", "sparkplug"))
             stack.enter_context(contextlib.closing(Program("edge", 8883, self.operator.folder, self.operator, GROUP="shop-1",
-                                                           TLS=json.dumps({"host": "shop-1.example", **FILES}))))
+                                                           TLS=json.dumps({"host": "shop-1.example", **files_of("shop-1")}))))
             host.wait_lines(len(BIRTH))
             print("rebirth", file=host.process.stdin, flush=True)
             assert [(one["type"], one.get("device")) for one in host.wait_lines(2 * len(BIRTH))] == 2 * BIRTH
@@ -104,7 +111,7 @@ class Job:
 
     def check_rules(self):
         """A device has only its own topics, and nobody in the shop sends commands."""
-        login = f"-h shop-1.example {LOGIN} -V 5"
+        login = login_at("shop-1") + " -V 5"
         for topic in ("commands/press-1/door", "sensors/press-2/hall", "spBv1.0/shop-1/NCMD/press-1",
                       "spBv1.0/shop-1/NDATA/press-2"):
             assert "Not authorized" in self.operator.attempt(f"mosquitto_pub {login} -t {topic} -n").stderr, topic
@@ -124,15 +131,39 @@ class Job:
         shown = self.operator.run("posthouse fleet sign fleet-fra --dry-run | ssh admin@fra posthouse fleet apply --dry-run 2>&1")
         assert re.findall(r"does not grant (\S+),", shown) == ["doors/#"]
 
+    def add_device(self, shop, device="press-1", manager="fra", user="root"):
+        self.operator.run(f"posthouse fleet devices add fleet-fra {shop} {device} | ssh {user}@{manager} posthouse fleet devices apply")
+
+    def admits(self, login):
+        return self.operator.attempt(f"mosquitto_pub {login} -t local/test -n").returncode == 0
+
+    def devices(self, manager="fra"):
+        return {f"{row['gateway']}/{row['name']}": row for row in self.ask(manager, "fleet devices list")["data"]}
+
+    def wait_devices(self, *pending, manager="fra", seconds=10):
+        """Waits until the shops lack only the changes of these devices."""
+        wait_until(lambda: [name for name, row in self.devices(manager).items() if row["pending"]] == list(pending), seconds,
+                   lambda: str(self.devices(manager)), step=0.5)
+
     def check_revocation(self):
-        """Runs the last commands of the page. Another device still connects."""
-        self.operator.run("posthouse pki issue fleet-fra/authority press-2 --role client")
-        self.append("fleet.toml", 'soak = "10s"\n')
-        self.operator.run(self.page.scripts.pop())
-        for shop in SHOPS:
-            publish = f"mosquitto_pub -h {shop}.example {LOGIN} -t local/test -n"
-            wait_until(lambda publish=publish: self.operator.attempt(publish).returncode != 0, POLLS, "the refusal", step=2)
-            self.operator.run(publish.replace("press-1", "press-2"))
+        """Runs the commands of the page while shop-2 is off, and then adds a password."""
+        self.add_device("shop-2", user="admin")
+        self.wait_devices()
+        self.wait_verified("shop-2")
+        assert not self.admits(login_at("shop-2", of="shop-1"))
+        self.site["shop-2"].run("systemctl stop posthouse")
+        self.operator.run("ssh admin@fra posthouse fleet devices revoke shop-2 press-1")
+        assert "press-2" in self.operator.run(Recipe("Revoke a device", "shops.md").scripts[0])
+        self.wait_devices("shop-2/press-1")
+        assert self.admits(login_at("shop-1", "press-2")) and not self.admits(login_at("shop-1"))
+        self.site["shop-2"].run("systemctl start posthouse")
+        self.wait_devices(seconds=POLLS)
+        assert not self.admits(login_at("shop-2"))
+        self.operator.run("ssh admin@fra posthouse fleet keys > fleet-fra/gateway-keys.csv")
+        self.add_device("shop-2", "till-1 --password", user="admin")
+        self.wait_devices()
+        assert self.admits("-h shop-2.example -p 8883 --cafile fleet-fra/issuer.crt -u till-1 "
+                           "-P $(cat fleet-fra/devices/shop-2/till-1.password)")
 
     def check_no_alarms(self):
         def alarms():
@@ -207,6 +238,7 @@ def test_shops_reach_two_datacenters_for_ten_years(site):
         site[name].run("mosquitto_sub -i application -t none -E")  # ends the session
     command, shown = with_package(page.blocks["console"][0]).removeprefix("$ ").split("\n", 1)
     wait_until(lambda: operator.attempt(command).stdout == shown, 60, lambda: str(operator.attempt(command)), step=0.5)
+    job.add_device("shop-2")
     job.check_traffic("first")
     job.check_sparkplug()
     job.check_no_alarms()

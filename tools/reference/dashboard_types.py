@@ -30,6 +30,7 @@ TYPES = {
     "GatewayAlarm": "GET /fleet/gateways data alarms",
     "GatewayCertificate": "GET /fleet/certificates data",
     "GatewayDetails": "GET /fleet/gateways/{name}",
+    "GatewayDevice": "GET /fleet/devices data",
     "GatewayInvitation": "GET /fleet/invitations data",
     "GatewayRoute": "GET /fleet/gateways/{name} routes",
     "Group": "GET /fleet/groups data",

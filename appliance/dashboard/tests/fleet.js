@@ -42,6 +42,13 @@ export async function resumesRollout(user, group, cause) {
   await user.sees("Paused", user.row(group, user.card("Rollouts")));
 }
 
+export async function revokesDevice(user, name) {
+  await user.visit("fleet", { tab: "devices" });
+  await user.sees("Offline", user.row(name));
+  await user.act("Revoke", user.row(name));
+  await user.sees("Revoked", user.row(name));
+}
+
 export async function revokesGateway(user, name, invited) {
   await user.visit("fleet", { tab: "certificates" });
   await user.act("Revoke", user.row(name));

@@ -22,6 +22,8 @@ class FilePacker {
   /// Replaces the files and seals of the plan. Adds files that all gateways share to `documents` once.
   Result<> pack(const std::vector<settings::TemplateFile>& files, fleet::Plan& plan,
                 std::vector<fleet::Document>& documents);
+  /// Encrypts `keys` for the readers of the plan's secrets.
+  Result<> seal(const std::string& keys, fleet::Plan& plan);
   /// Returns the gateways that cannot read their secrets, because gateway-keys.csv lacks them.
   const std::vector<std::string>& without_key() const { return without_key_; }
 
@@ -33,7 +35,6 @@ class FilePacker {
   Result<Packed> read(const settings::TemplateFile& file) const;
   Result<Packed> shared(const settings::TemplateFile& file, std::vector<fleet::Document>& documents);
   Result<> read_recipients();
-  Result<> seal(const std::string& keys, fleet::Plan& plan);
 
   const std::string& directory_;
   const settings::FleetGroup& group_;

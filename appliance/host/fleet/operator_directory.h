@@ -7,6 +7,7 @@
 //   issuer.crt    for the devices that verify a gateway
 //   fleet.toml    the groups (core/settings/fleet_groups.h), and an example of a template and a table
 //   signed.txt    the plans that were signed here (signing_record.h)
+//   devices/      the credentials of devices (operator_devices.h)
 //   files/        files and secrets that templates name, and gateway-keys.csv for the secrets (file_packer.h)
 #pragma once
 

@@ -53,14 +53,14 @@ site = "${{value.site}}"
 dir = "/var/spool/posthouse"
 
 {listener}
-# A device logs in with a certificate of `posthouse pki issue --role client`. It verifies the gateway with issuer.crt,
-# under one of the certificate_names in gateways.csv.
+# A device logs in with a certificate or password of `posthouse fleet devices add`. It verifies the gateway with
+# issuer.crt, under one of the certificate_names in gateways.csv.
 [[listener]]
 name = "devices"
 bind = "0.0.0.0:8883"
 tls = true
 tls_profile = "strict"
-client_certificate = "required"
+client_certificate = "optional"
 certificate_as = "username"
 
 {rules}

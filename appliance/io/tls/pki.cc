@@ -62,7 +62,7 @@ Result<> set_extensions(mbedtls_x509write_cert* certificate, const Subject& subj
     const std::string server = subject.serves ? der(kDerObjectId, MBEDTLS_OID_SERVER_AUTH) : "";
     std::string usage = der(kDerSequence, server + der(kDerObjectId, MBEDTLS_OID_CLIENT_AUTH));
     code = extension(MBEDTLS_OID_EXTENDED_KEY_USAGE, MBEDTLS_OID_SIZE(MBEDTLS_OID_EXTENDED_KEY_USAGE), usage);
-    if (code == 0)
+    if (code == 0 && !subject.alternative_names.empty())
       code = extension(MBEDTLS_OID_SUBJECT_ALT_NAME, MBEDTLS_OID_SIZE(MBEDTLS_OID_SUBJECT_ALT_NAME),
                        subject.alternative_names);
   }

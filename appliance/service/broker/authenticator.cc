@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "base/hash.h"
+#include "core/security/device_login.h"
 #include "core/security/web_origin.h"
 #include "service/broker/credentials.h"
 
@@ -19,6 +20,15 @@ uint64_t key_hash(const security::JwtKey* key) {
 }
 
 }  // namespace
+
+bool is_ended_login(const security::PolicyPtr& policy, const LoginProof& proof, ByteView certificate, ByteView username,
+                    WallTime now) {
+  using By = security::DeviceLogin::By;
+  if (!policy) return security::name_in_certificate(certificate) != certificate;
+  const bool password = proof.method == AuthMethod::users && proof.realm.empty();
+  const By by = password ? By::password : proof.method == AuthMethod::certificate ? By::certificate : By::other;
+  return security::is_ended_login(*policy, {by, certificate, username}, now);
+}
 
 Authenticator::Authenticator(const BrokerOptions& options, port::Loop& loop, port::Network& network,
                              session::Counters& counters, LoginGuard& guard)
@@ -171,14 +181,15 @@ bool Authenticator::try_certificate(const AttemptPtr& attempt) {
   const Login& login = attempt->login;
   const CertificateAs as = login.listener->certificate_as;
   // A name that could not be one in CONNECT is none: it becomes part of topics and of the log.
-  if (as == CertificateAs::none || !security::name_valid(login.certificate_name)) return true;
+  const std::string name(security::name_in_certificate(login.certificate_name));
+  if (as == CertificateAs::none || !security::name_valid(name)) return true;
   if (as == CertificateAs::username) {
-    accept_name(attempt, login.certificate_name);
+    accept_name(attempt, name);
     return false;
   }
-  if (login.certificate_name.size() > options_.channel.client_id_max) return true;
+  if (name.size() > options_.channel.client_id_max) return true;
   Verdict verdict;
-  verdict.client_id = login.certificate_name;
+  verdict.client_id = name;
   answer(attempt, std::move(verdict));
   return false;
 }

@@ -67,6 +67,10 @@ struct Verdict {
   LoginProof proof;
 };
 
+/// Returns true if a fleet does not admit this login (security::is_ended_login()). `policy` may be null.
+bool is_ended_login(const security::PolicyPtr& policy, const LoginProof& proof, ByteView certificate, ByteView username,
+                    WallTime now);
+
 class Authenticator {
  public:
   using Done = std::move_only_function<void(const Login&, Verdict&&)>;

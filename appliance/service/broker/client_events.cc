@@ -88,6 +88,8 @@ void ClientEvents::connected(ClientConnection& connection, bool clean_start) {
   if (connection.listener->for_gateways) return;  // a link has its own state topic
   const WallTime now = context_.loop.wall_now();
   connection.visit.connected_at = now;
+  if (connection.local_user && context_.options.security.on_visit)
+    context_.options.security.on_visit(username_of(connection), {});
   if (!has_audience(connection, "connected")) return;
   std::string json = common_members(connection, now, now);
   add_value(json, "connack", "0");
@@ -107,6 +109,8 @@ ClientEvents::Event ClientEvents::disconnected(ClientConnection& connection, con
   const std::optional<WallTime> connected_at = std::exchange(connection.visit.connected_at, std::nullopt);
   if (!connected_at) return nullptr;
   release(connection.id());
+  if (connection.local_user && context_.options.security.on_visit)
+    context_.options.security.on_visit(username_of(connection), reason_of(connection.visit, end));
   if (!has_audience(connection, "disconnected")) return nullptr;
   const WallTime now = context_.loop.wall_now();
   std::string json = common_members(connection, *connected_at, now);

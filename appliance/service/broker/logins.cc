@@ -140,6 +140,9 @@ ReasonCode Logins::check_names(const Login& login, Verdict& verdict) const {
   if (listener.for_operators) return ReasonCode::success;
   if (!authenticator_.still_accepts(verdict.proof, listener, login.address))
     return ReasonCode::not_authorized;  // a reload
+  if (is_ended_login(access_.policy(), verdict.proof, login.certificate_name, verdict.username.value_or(""),
+                     context_.loop.wall_now()))
+    return ReasonCode::not_authorized;
   if (listener.username_as_clientid) {
     const std::string name = verdict.username.value_or("");
     if (name.empty() || name.size() > context_.options.channel.client_id_max) return ReasonCode::not_authorized;

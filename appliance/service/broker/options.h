@@ -99,6 +99,8 @@ struct SecurityOptions {
   security::FlappingLimits flapping;
   /// On any worker's thread. `address`: the network that the client came from; empty: unknown.
   std::function<void(const std::string& client_id, const std::string& address)> on_flapping;
+  /// On any worker's thread: a user of the policy has connected, or with a reason it has left. May be null.
+  std::function<void(ByteView user, ByteView reason)> on_visit;
 };
 
 /// The options of a running broker can change (Broker::prepare()), except for the memory, secret, crypto, jobs, ledger

@@ -28,6 +28,9 @@ void PolicyReview::set_policy(const security::PolicyPtr& policy) {
 bool PolicyReview::still_authorized(const ClientConnection& connection) const {
   const security::Access& access = *connection.access;
   if (access_.ban_of(access.who())) return false;
+  if (is_ended_login(access_.policy(), *connection.proof, connection.peer().certificate_name,
+                     access.who().username.value_or(""), context_.loop.wall_now()))
+    return false;
   if (!access.who().username) return true;
   const security::User* before = access.policy()->user(*access.who().username);
   const security::User* after = realm_of(access_.policy(), connection.proof->realm)->user(*access.who().username);

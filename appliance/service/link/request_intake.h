@@ -12,7 +12,7 @@ namespace ph::relay {
 
 class RequestIntake {
  public:
-  static constexpr size_t kOwnOpenMax = 4;
+  static constexpr size_t kOwnOpenMax = 6;
   static constexpr size_t kRelayedOpenMax = 4096;
   static constexpr uint64_t kStrangersASecond = 10;  // of all connections
 

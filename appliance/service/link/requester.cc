@@ -2,6 +2,8 @@
 
 #include <utility>
 
+#include "core/fleet/devices.h"
+
 namespace ph::relay {
 
 /// A connection that carries only requests.
@@ -94,7 +96,10 @@ void Requester::send(Request request) {
   if (request.side) request.side->send(request.ask);
   request.timer = loop_.make_timer();
   // A new connection needs five round trips for its first piece of an update.
-  request.timer->start(request.side && slow_ ? 2 * kTimeout : kTimeout, [this, id] {
+  Duration timeout = request.side && slow_ ? 2 * kTimeout : kTimeout;
+  // The manager keeps this request open. Only a link has a heartbeat, which ends it if the receiver is gone.
+  if (request.ask.kind == fleet::kDevicesAsk && !request.side) timeout += fleet::kDevicesWaitMax;
+  request.timer->start(timeout, [this, id] {
     Request late = std::move(open_.extract(id).mapped());
     slow_ = slow_ || (late.side && late.side->opened());
     if (side_links_[late.receiver] == late.side) side_links_[late.receiver].reset();  // the peer may be gone

@@ -12,6 +12,7 @@ import { useAddress } from "../../state/address";
 import { t } from "../../texts";
 import { Certificates } from "./certificates";
 import { GatewayDetail } from "./detail";
+import { Devices } from "./devices";
 import { Rollouts } from "./rollouts";
 
 const GROUPS_REFRESH_MS = 30_000;
@@ -99,6 +100,7 @@ export function FleetPage() {
               </>
             ),
           },
+          { id: "devices", title: t.devices, view: <Devices /> },
           { id: "certificates", title: t.certificates, view: <Certificates /> },
           { id: "rollouts", title: t.rollouts, view: <Rollouts /> },
         ]}
