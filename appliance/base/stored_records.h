@@ -282,6 +282,9 @@ inline constexpr Kind kKinds[] = {
     {"fleet_device_change", rows("x/f/v/"), as("fleet_row"), "0.5.0", skip, skip},
     {"fleet_seen_device", rows("fleet-devices/"), as("fleet_row"), "0.5.0", skip, skip},
     {"fleet_own_device", rows("x/v/"), as("fleet_row"), "0.5.0", skip, skip},
+    {"fleet_manager", rows("x/f/managers/"), as("fleet_row"), "0.5.0", skip, skip},
+    {"fleet_takeover", rows("x/m/takeover"), as("fleet_row"), "0.5.0", skip, skip},
+    {"fleet_copy_mark", rows("x/m/copy"), as("fleet_row"), "0.5.0", skip, skip},
     {"fleet_action", rows("fleet-actions/"), as("fleet_row"), "0.3.0", skip, skip},
     {"fleet_result", rows("fleet-results/"), as("fleet_row"), "0.3.0", skip, skip},
 };

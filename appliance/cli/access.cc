@@ -363,10 +363,10 @@ void add_ban_verbs(CLI::App& app, const SharedOptions& o, int& code) {
 
 /// Prints the secret of the new key. The node does not keep it.
 int add_api_key(const AccessOptions& o) {
+  boost::json::object body = parse_object_or_empty(admin::api_key_json(o.name, o.permission, o.reason, o.categories));
+  if (o.password_from_input) body["api_secret"] = first_line(std::cin);
   int code = kDone;
-  const auto answer = ask_node(
-      o, {"POST", std::string(admin::kApiKeysPath), admin::api_key_json(o.name, o.permission, o.reason, o.categories)},
-      code);
+  const auto answer = ask_node(o, {"POST", std::string(admin::kApiKeysPath), admin::json_text(body)}, code);
   return answer ? print_done(o, *answer, admin::api_secret(*answer)) : code;
 }
 
@@ -382,6 +382,7 @@ void add_api_key_verbs(CLI::App& app, const SharedOptions& o, int& code) {
   add->add_option("--category", o->categories, "pattern for categories that a consumer may read; may be repeated")
       ->allow_extra_args(false);
   add->add_option("--reason", o->reason, "free text, shown in `api-keys list`");
+  add->add_flag("--stdin", o->password_from_input, "take the secret that another node has made from standard input");
   const auto remove = [](const AccessOptions& x) {
     return change(x, "DELETE", std::string(admin::kApiKeysPath) + "/" + http::percent_encode(x.name), {},
                   "removed " + x.name);

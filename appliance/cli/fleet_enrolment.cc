@@ -11,6 +11,7 @@
 #include "host/archive/output_file.h"
 #include "host/fleet/operator_directory.h"
 #include "host/fleet/second_datacenter.h"
+#include "host/inventory/file_set.h"
 #include "io/posix_files.h"
 #include "io/tls/pki.h"
 #include "service/admin/json_text.h"
@@ -60,6 +61,17 @@ Result<> write_seed(const std::string& directory, const boost::json::object& inv
   return hand_out(files, "-");
 }
 
+/// The key has left with the first invitation, and the node may have a newer configuration. So a pipe gets an archive
+/// that changes nothing.
+int print_repeated_invitation(const EnrolmentOptions& o) {
+  const std::string text = o.name + " is invited already; if it lacks that invitation, --replace issues a new key";
+  if (o.directory != "-")
+    return print_outcome(o, admin::json_text(boost::json::object{{"directory", o.directory}}), false, text);
+  fmt::print(stderr, "{}\n", text);
+  const auto written = hand_out({{std::string(host::kNoChangeFile), text + "\n"}}, "-");
+  return written ? kDone : report_error(kFailed, written.error());
+}
+
 int invite_datacenter(const EnrolmentOptions& o) {
   const auto refuse = [](const std::string& reason) { return report_error(kInvalid, {"cli.bad_input", reason}); };
   const bool piped = o.directory == "-";
@@ -68,16 +80,18 @@ int invite_datacenter(const EnrolmentOptions& o) {
   if (piped && (o.json || is_terminal()))
     return refuse("name a directory for the files, or pass the output to `posthouse config apply`");
   const host::DatacenterRequest request{o.fleet, o.name, o.datacenter, o.addresses};
+  if (!o.replace && host::is_invited(request)) return print_repeated_invitation(o);
   const auto files = host::invite_datacenter(request);
   if (!files) return report_error(files.error().code == io::pki_errors::failed ? kFailed : kInvalid, files.error());
   if (const auto written = hand_out(*files, o.directory); !written) return report_error(kFailed, written.error());
+  if (const auto noted = host::record_invitation(request); !noted) return report_error(kFailed, noted.error());
   if (const auto added = host::add_datacenter_to_template(request); !added)
     fmt::print(stderr, "warning: {}; add an [[upstream]] for {} to your templates, and name it in their routes\n",
                added.error().detail, o.datacenter);
   else if (!o.json)
     fmt::print(piped ? stderr : stdout, "{}/gateway.toml has the upstream {}. Sign and apply the plans when {} runs.\n",
                o.fleet, o.name, o.name);
-  if (o.json) print_json(admin::json_text(boost::json::object{{"directory", o.directory}}));
+  if (o.json) print_json(admin::json_text(boost::json::object{{"directory", o.directory}, {"changed", true}}));
   return kDone;
 }
 
@@ -174,6 +188,7 @@ int adopt_gateway(const EnrolmentOptions& o) {
 void add_enrolment_verbs(CLI::App& fleet, int& code) {
   const auto o = std::make_shared<EnrolmentOptions>();
   add_setup_verbs(fleet, code);
+  add_takeover_verbs(fleet, code);
   CLI::App* init = fleet.add_subcommand("init", "make the keys and first files of a fleet, on the operator's machine");
   add_name_argument(init, "DIR", o->directory, "directory for the files");
   add_name_argument(init, "--names", o->name, "pattern for the names that managers may enrol, such as 'shop-*'");
@@ -195,11 +210,13 @@ void add_enrolment_verbs(CLI::App& fleet, int& code) {
       ->check(CLI::IsMember({"config", "update", "trust", "diagnose", "actions"}));
   invite->add_option("--uses", o->uses, "number of gateways")->capture_default_str();
   invite->add_option("--for", o->lifetime, "lifetime of the token")->capture_default_str();
-  invite->add_flag("--replace", o->replace, "admit another key for an enrolled name, and then revoke the old one");
+  invite->add_flag(
+      "--replace", o->replace,
+      "admit another key for an enrolled name, and then revoke the old one; with --datacenter, issue a new key");
   invite->add_flag("--unchecked", o->unchecked, "no warning for an address that the manager's certificate lacks");
   CLI::Option* const datacenter = invite->add_option(
       "--datacenter", o->datacenter, "invite a further datacenter, which gateways reach as this HOST:PORT");
-  for (const char* of_gateways : {"--allow", "--uses", "--for", "--replace"}) datacenter->excludes(of_gateways);
+  for (const char* of_gateways : {"--allow", "--uses", "--for"}) datacenter->excludes(of_gateways);
   invite->add_option("--fleet", o->fleet, "with --datacenter: the directory from `fleet setup`")->needs(datacenter);
 
   add_node_verb(fleet, o, code, "invitations", "list the invitations that can be used", list_invitations);

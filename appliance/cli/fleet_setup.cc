@@ -39,28 +39,12 @@ std::string fleet_archive(const host::FleetFiles& files, const std::string& pref
   return out + tar::end();
 }
 
-std::optional<boost::json::object> setup_document(const SetupOptions& o, const std::string& target, int& code) {
+std::optional<boost::json::object> setup_document(const NodeOptions& o, const std::string& target, int& code) {
   const auto answer = ask_node(o, {.target = target}, code);
   if (!answer) return std::nullopt;
   auto document = fleet::parse_document(*answer);
   if (!document) return code = report_error(kFailed, document.error()), std::nullopt;
   return std::move(*document);
-}
-
-/// The change needs no confirmation, because it leaves [system] and so the access over SSH alone.
-host::HelperAnswer perform_with_files(const SetupOptions& o, const std::string& action, const host::FleetFiles& files) {
-  const std::string bytes = fleet_archive(files, {});
-  const host::Descriptor body(::memfd_create("posthouse", MFD_CLOEXEC));
-  if (!body.open() || ::pwrite(body.get(), bytes.data(), bytes.size(), 0) != static_cast<ssize_t>(bytes.size()))
-    return {kFailed, fail_errno(host::kBadSetup, "memory", errno).error().to_string(), {}};
-  return perform_for(o.config, add_config_actions, action, {}, body.get());
-}
-
-std::optional<boost::json::object> configuration_in_use(const SetupOptions& o, int& code) {
-  if (o.socket.empty() || !o.config.empty())
-    return setup_document(o, std::string(admin::kConfigsPath) + "/document", code);
-  code = report_error(kInvalid, {"cli.bad_input", "--socket needs --config, which names the file to change"});
-  return std::nullopt;
 }
 
 /// Returns true if an earlier command with these options has made the node a manager.
@@ -142,6 +126,21 @@ int configure_fleet(const SetupOptions& o) {
 }
 
 }  // namespace
+
+host::HelperAnswer perform_with_files(const NodeOptions& o, const std::string& action, const host::FleetFiles& files) {
+  const std::string bytes = fleet_archive(files, {});
+  const host::Descriptor body(::memfd_create("posthouse", MFD_CLOEXEC));
+  if (!body.open() || ::pwrite(body.get(), bytes.data(), bytes.size(), 0) != static_cast<ssize_t>(bytes.size()))
+    return {kFailed, fail_errno(host::kBadSetup, "memory", errno).error().to_string(), {}};
+  return perform_for(o.config, add_config_actions, action, {}, body.get());
+}
+
+std::optional<boost::json::object> configuration_in_use(const NodeOptions& o, int& code) {
+  if (o.socket.empty() || !o.config.empty())
+    return setup_document(o, std::string(admin::kConfigsPath) + "/document", code);
+  code = report_error(kInvalid, {"cli.bad_input", "--socket needs --config, which names the file to change"});
+  return std::nullopt;
+}
 
 Result<> hand_out(const host::FleetFiles& files, const std::string& directory, const std::string& prefix) {
   if (directory != "-") return host::write_fleet_files(directory, files);

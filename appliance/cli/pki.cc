@@ -18,6 +18,7 @@
 #include "cli/node.h"
 #include "cli/verbs.h"
 #include "core/settings/units.h"
+#include "host/fleet/authority_change.h"
 #include "io/clock.h"
 #include "io/config_file.h"
 #include "io/tls/fleet_keys.h"
@@ -34,7 +35,7 @@ struct PkiOptions {
   std::string directory, name, file = "-", role = "node", config, life, key_type;
   std::vector<std::string> dns, ip;
   io::PkiRevocation revocation;
-  bool renew = false, replace = false, replace_authorities = false, json = false;
+  bool renew = false, replace = false, replace_authorities = false, force = false, json = false;
 
   port::CertificateRole certificate_role() const {
     return role == "client" ? port::CertificateRole::client : port::CertificateRole::node;
@@ -225,7 +226,10 @@ host::HelperAnswer install(const std::string& config, host::HelperRequest& asked
   if (node->enrols) return refuse_enrolled();
   const auto pem = asked.body.read_all();
   if (!pem) return refused(kInvalid, pem.error());
-  const auto installed = io::pki_install(node->place, *pem, asked.flag("replace_ca"));
+  const auto installed =
+      io::pki_install(node->place, *pem, asked.flag("replace_ca"), [&](const io::PkiAccepts& accepts) {
+        return asked.flag("force") ? Result<>() : host::check_gateways_trust(node->socket, node->place, accepts);
+      });
   if (!installed) return refused(kFailed, installed.error());
   const bool reloaded = node->uses_tls && reload_node(node->socket);
   host::HelperAnswer out{kDone, io::to_text(*installed), io::to_document(*installed)};
@@ -335,13 +339,15 @@ void add_node_verbs(CLI::App& pki, const std::shared_ptr<PkiOptions>& o, int& co
 
   sub = pki.add_subcommand("install", "install this node's certificate from standard input, and use it at once");
   sub->add_flag("--replace-ca", o->replace_authorities, "remove authorities that are missing in the input");
+  sub->add_flag("--force", o->force, "also if gateways of the fleet do not trust its authority yet");
   add_options(*sub);
   sub->footer(
       "The input (PEM) is the certificate, and the authority's if the node does not have it yet. A certificate that "
       "does "
       "not fit the node's key, name or authority is refused, and nothing changes.");
-  sub->callback(
-      [o, &code] { code = perform_on(*o, "pki.install", {{"replace_ca", o->replace_authorities}}, STDIN_FILENO); });
+  sub->callback([o, &code] {
+    code = perform_on(*o, "pki.install", {{"replace_ca", o->replace_authorities}, {"force", o->force}}, STDIN_FILENO);
+  });
 
   sub = pki.add_subcommand("show", "print names, role, issuer, end date and fingerprint of a certificate");
   const CLI::Option* file = sub->add_option("FILE", o->file, "PEM, - for standard input; default: this node's");

@@ -7,6 +7,7 @@
 #include "service/fleet/desk.h"
 #include "service/fleet/identity_desk.h"
 #include "service/fleet/metrics.h"
+#include "service/fleet/takeover_api.h"
 
 namespace ph {
 namespace {
@@ -24,7 +25,14 @@ Fleet::Fleet(const node::Assembly& assembly, const node::Ports& ports, const Tls
       desk_(assembly.storage().desk()),
       revocations_(assembly.storage().tables(), ports.crypto, [this] { use_revocations(); }),
       jobs_(kFleetJobsMax),
-      parts_{assembly, ports, tls, trust, {jobs_, loop_}, revocations_, requests_},
+      takeover_(
+          assembly, ports, tls, {jobs_, loop_},
+          [this](const fleet::Receipt& receipt) { return manager_.enrolments().seal_of(receipt); },
+          [this] {
+            registry_.configure(takeover_.list_options());
+            member_.configure();
+          }),
+      parts_{assembly, ports, tls, trust, {jobs_, loop_}, revocations_, requests_, takeover_},
       host_(parts_),
       receipts_(host_, revocations_),
       manager_(parts_, receipts_),
@@ -39,7 +47,7 @@ Fleet::Fleet(const node::Assembly& assembly, const node::Ports& ports, const Tls
   desk_.revoked = std::bind_front(&fleet::Revocations::contains, &revocations_);
   desk_.name_revoked = [this](const std::string& name) { return manager_.enrolments().is_revoked(name); };
   desk_.seen = [this](const std::string& name, const std::string& key) {
-    parts_.in_use().fleet.manager ? manager_.identities().unknown().seen(name, key) : member_.witness().seen(name, key);
+    manages() ? manager_.identities().unknown().seen(name, key) : member_.witness().seen(name, key);
   };
   if (port::Peers* const peers = assembly.peers())
     cluster_rows_ = std::make_unique<fleet::ClusterRows>(registry_, loop_, *peers);
@@ -58,7 +66,8 @@ Result<std::unique_ptr<Fleet>> Fleet::open(const node::Assembly& assembly, const
 }
 
 void Fleet::configure() {
-  registry_.configure(parts_.in_use().fleet.list);
+  takeover_.configure();
+  registry_.configure(takeover_.list_options());
   manager_.configure();
   member_.configure();
   passed_on_.configure();
@@ -78,6 +87,7 @@ void Fleet::serve(link::Ask ask, const link::OnAnswer& done) {
   };
   const settings::Settings& used = parts_.in_use();
   if (!is_name(ask.origin)) return counted(link::Answer::refused("the request has no valid name"));
+  if (takeover_.serve(ask, counted)) return;
   if (used.fleet.manager && manager_.identities().serve(ask, counted)) return;
   if (used.fleet.manager && devices_.desk().serve(ask, counted)) return;
   if (used.fleet.manager) return manager_.desk().serve(ask, counted);
@@ -87,8 +97,9 @@ void Fleet::serve(link::Ask ask, const link::OnAnswer& done) {
 
 void Fleet::tick() {
   timer_->start(1s, [this] { tick(); });
+  takeover_.tick();
   manager_.desk().tick();
-  if (parts_.in_use().fleet.manager) manager_.identities().tick();
+  if (manages()) manager_.identities().tick();
   member_.tick();
   receipts_.save();
   devices_.tick();
@@ -113,14 +124,18 @@ void Fleet::publish_states() {
 
 void Fleet::stop() {
   timer_->cancel();
+  takeover_.stop();
   if (assembly_.broker()) states_.stop(assembly_.broker()->sink());
   if (assembly_.storage().data_reserve().room()) store_.save_all(true, [] {});
 }
 
 void Fleet::add_routes(http::Router& router) {
   fleet::add_routes(router, registry_, store_, manager_.desk().records(), loop_);
-  manager_.add_routes(router);
-  manager_.desk().add_routes(router);
+  http::Router of_manager;
+  manager_.add_routes(of_manager);
+  manager_.desk().add_routes(of_manager);
+  fleet::add_manager_routes(of_manager, takeover_.succession(), router);
+  takeover_.add_routes(router, revocations_);
   passed_on_.add_routes(router);
   devices_.add_routes(router);
 }
@@ -128,6 +143,7 @@ void Fleet::add_routes(http::Router& router) {
 void Fleet::add_alarms(std::vector<admin::Alarm>& to) const {
   add_trust_alarms(parts_, to);
   member_.add_alarms(to);
+  takeover_.add_alarms(to);
   passed_on_.add_alarms(to);
   manager_.add_alarms(to);
   manager_.desk().add_alarms(to);

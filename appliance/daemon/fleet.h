@@ -12,6 +12,7 @@
 #include "daemon/fleet_desk.h"
 #include "daemon/fleet_devices.h"
 #include "daemon/fleet_member.h"
+#include "daemon/fleet_takeover.h"
 #include "daemon/lazy_jobs.h"
 #include "node/assembly.h"
 #include "service/admin/status.h"
@@ -44,6 +45,7 @@ class Fleet {
   void serve(link::Ask ask, const link::OnAnswer& done);
   fleet::Now now() const { return {loop_.now(), loop_.wall_now()}; }
   bool in_use() const;
+  bool manages() const { return parts_.takeover.succession().following().manages; }
   void use_revocations();
   void tick();
   void publish_states();
@@ -58,6 +60,7 @@ class Fleet {
   fleet::Revocations revocations_;
   fleet::RequestNumbers requests_;
   LazyJobs jobs_;
+  FleetTakeover takeover_;
   const FleetParts parts_;
   FleetMember host_;
   fleet::KeptReceipts receipts_;

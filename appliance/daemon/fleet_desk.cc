@@ -4,6 +4,7 @@
 #include "base/log.h"
 #include "base/mask.h"
 #include "core/fleet/first_tables.h"
+#include "daemon/fleet_takeover.h"
 #include "host/fleet/plan_files.h"
 #include "io/clock.h"
 #include "io/fleet_issuer.h"
@@ -27,14 +28,14 @@ FleetDesk::FleetDesk(const FleetParts& parts, fleet::KeptReceipts& receipts)
       enrolments_(tables_, parts.ports.crypto, parts.jobs, parts.revocations),
       identities_(
           std::make_unique<fleet::IdentityDesk>(tables_, parts.ports.crypto, parts.jobs, enrolments_, receipts)),
-      desk_(std::make_unique<fleet::Desk>(
-          fleet::Desk::Parts{tables_, parts.assembly.storage().gateways(), parts.ports.crypto, parts.jobs, enrolments_,
-                             parts.revocations, [this]() -> const settings::Fleet& { return parts_.in_use().fleet; },
-                             [this] { return parts_.update_files(); }, host::reseal_for,
-                             [this](const std::string& name) {
-                               const settings::Peer* const rule = peer_rule(name);
-                               return rule ? rule->topics : std::vector<std::string>();
-                             }})) {
+      desk_(std::make_unique<fleet::Desk>(fleet::Desk::Parts{
+          tables_, parts.assembly.storage().gateways(), parts.ports.crypto, parts.jobs, enrolments_, parts.revocations,
+          [this]() -> const settings::Fleet& { return parts_.takeover.succession().options(); },
+          [this] { return parts_.update_files(); }, host::reseal_for,
+          [this](const std::string& name) {
+            const settings::Peer* const rule = peer_rule(name);
+            return rule ? rule->topics : std::vector<std::string>();
+          }})) {
   desk_->records().add_check([this](const fleet::Row& row, std::vector<fleet::Difference>& to) {
     identities_->add_differences(row.name(), to);
   });
@@ -140,7 +141,8 @@ void FleetDesk::add_routes(http::Router& router) {
   };
   fleet::add_enrolment_routes(
       router, {enrolments_, parts_.revocations, tables_, parts_.ports.crypto, parts_.ports.loop, authorities,
-               [this] { return parts_.in_use().fleet.keys; }, names_without, has_grant});
+               [this] { return parts_.in_use().fleet.keys; }, names_without, has_grant,
+               std::bind_front(&FleetTakeover::present_addresses, &parts_.takeover)});
 }
 
 void FleetDesk::add_alarms(std::vector<admin::Alarm>& to) const {

@@ -1,5 +1,6 @@
 #include "daemon/fleet_member.h"
 
+#include "daemon/fleet_takeover.h"
 #include "daemon/gateway_certificate.h"
 #include "host/helper/durable_file.h"
 #include "service/fleet/enrolments.h"
@@ -7,15 +8,11 @@
 namespace ph {
 
 void FleetMember::ask(link::Ask ask, fleet::Way way, link::OnAnswer done) {
-  using By = TlsUse::By;
-  const By by = way == fleet::Way::anonymous ? By::enrolment : way == fleet::Way::undated ? By::time : By::links;
-  const auto tls = parts_.tls.find({.by = by});
-  relay::Requester* const requester = parts_.requester();
-  if (!requester || tls == parts_.tls.end())
-    return parts_.ports.loop.post(
-        [done = std::move(done)] { done(link::Answer::unavailable("fleet.upstream is not open")); });
-  if (way == fleet::Way::link) return requester->ask(std::move(ask), std::move(done));
-  requester->ask_alone(std::move(ask), tls->second, std::move(done));
+  parts_.takeover.succession().ask_manager(std::move(ask), way, std::move(done));
+}
+
+const settings::Fleet& FleetMember::options() const {
+  return parts_.takeover.succession().options();
 }
 
 bool FleetMember::trusts_issuer() const {

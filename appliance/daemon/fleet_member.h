@@ -12,6 +12,7 @@ class FleetMember final : public fleet::MemberHost {
   explicit FleetMember(const FleetParts& parts) : parts_(parts) {}
 
   const settings::Settings& in_use() const override { return parts_.in_use(); }
+  const settings::Fleet& options() const override;
   void ask(link::Ask ask, fleet::Way way, link::OnAnswer done) override;
   bool trusts_issuer() const override;
   Result<std::optional<std::string>> read(const std::string& name, size_t bytes_max) const override;

@@ -11,6 +11,8 @@
 
 namespace ph {
 
+class FleetTakeover;
+
 struct FleetParts {
   const node::Assembly& assembly;
   const node::Ports& ports;
@@ -19,6 +21,7 @@ struct FleetParts {
   fleet::Jobs jobs;
   fleet::Revocations& revocations;
   fleet::RequestNumbers& numbers;
+  FleetTakeover& takeover;
 
   const settings::Settings& in_use() const { return *assembly.settings(); }
   std::string directory() const { return settings::fleet_directory(in_use().node.data_dir); }
@@ -29,13 +32,6 @@ struct FleetParts {
             in_use().fleet.updates_max.value,
             {},
             ports.loop.wall_now()};
-  }
-  /// Returns the sender of requests to fleet.upstream; null without one, and while the event plane changes.
-  relay::Requester* requester() const {
-    if (assembly.events().changing()) return nullptr;
-    for (relay::Upstream* link : assembly.events().targets().links())
-      if (link->name() == in_use().fleet.upstream) return &link->requester();
-    return nullptr;
   }
 };
 

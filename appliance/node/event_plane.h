@@ -60,6 +60,8 @@ class EventPlane {
   /// Runs `done` when no change is under way, at once if there is none. After an error the plane has its previous
   /// settings.
   void when_settled(std::move_only_function<void(Result<>)> done);
+  /// Begins a change that keeps the settings. Requires that none is under way.
+  void reopen() { begin(plan_); }
   bool changing() const { return step_ != Step::none; }
   /// Runs `changed` with false before a change destroys the objects below, and with true when there are new ones, until
   /// the returned handle is destroyed.

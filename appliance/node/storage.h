@@ -6,6 +6,7 @@
 
 #include <map>
 #include <memory>
+#include <set>
 #include <string>
 
 #include "base/drop_ledger.h"
@@ -66,6 +67,8 @@ class Storage {
   DropLedger& drops() { return drops_; }
   /// Returns the deleted source files that an agent leaves to the next one at a change of the settings.
   agent::HeldFiles& held_files() { return held_files_; }
+  /// Returns the upstreams whose links get no sources, because LostQueues drops their events.
+  std::set<std::string>& abandoned_links() { return abandoned_links_; }
 
  private:
   Storage(const settings::Node& settings, const Ports& ports);
@@ -85,6 +88,7 @@ class Storage {
   relay::RequestDesk desk_;
   mirror::Counters mirror_totals_;
   agent::HeldFiles held_files_;
+  std::set<std::string> abandoned_links_;
   Reserves reserves_;
   commit::DiskReserve* data_reserve_ = nullptr;
   std::unique_ptr<commit::DeferredSyncs> deferred_;

@@ -34,6 +34,7 @@ constexpr OutputProtocol kOutputProtocols[] = {
 
 std::vector<port::EventSource*> sources_of(const std::string& target, const TargetsContext& context) {
   std::vector<port::EventSource*> out;
+  if (context.storage.abandoned_links().contains(target)) return out;
   for (port::EventSource* s : context.sources)
     if (s->target() == target) out.push_back(s);
   return out;

@@ -110,6 +110,20 @@ def three_nodes(reader, site):
     wait_received(fra, "sensors", ["21.5"])
 
 
+@stage("takeover.md")
+def two_datacenters(reader, site):
+    """jobs/test_shops.py runs these commands with shops, and without fra."""
+    fra, sin = reader.on(fleet(site)), appliance(site, "sin")
+    fra.run("posthouse fleet invite sin --fleet fleet-fra --datacenter sin.example:3706 --address fra.example:3706 | "
+            "ssh admin@sin config apply --no-confirm")
+    fra.run("echo shop-1,berlin,fra.example:3706, >> fleet-fra/gateways.csv; posthouse fleet sign fleet-fra | ssh admin@fra fleet apply")
+    wait_for_output(sin, "posthouse fleet status", "gateways")
+    assert "sin manages the fleet now" in reader.do("takeover sin")
+    reader.until("takeover fra")
+    wait_for_output(fra, "posthouse fleet revoke shop-1 2>&1", "sin manages the fleet")
+    assert "fra manages the fleet now" in reader.do("takeover fra")
+
+
 @stage("shops.md", long=True)
 def the_three_jobs_of_the_readme(reader, site):
     """jobs/test_shops.py runs these commands in each run of the suite, with further checks."""

@@ -9,6 +9,7 @@ import urllib.parse
 
 from harness import fleet, wire
 from harness.api import SECONDS, USERS, Api, add_key, check, served  # noqa: F401
+from harness.fleet_verbs import must, run
 from harness.transports import open_tcp, read, read_all
 from harness.waiting import eventually, patience, wait_until
 import pytest
@@ -36,6 +37,14 @@ def test_keys_decide_what_a_caller_may_do(served):
     assert viewer.ask("GET", "/api/v5/status")[0] == 200, "keys outlive a restart"
     assert served.command("api-keys", "remove", "grafana", "-c", str(served.config_path)).returncode == 0
     assert viewer.ask("GET", "/api/v5/status")[0] == 401
+
+
+def test_a_node_takes_the_secret_that_another_one_has_made(served, net):
+    secret = must(net.node("other", listener=True).start(), "api-keys", "add", "prometheus")["api_secret"]
+    for weak in "", "\n", "password\n":
+        assert run(served, "api-keys", "add", "prometheus", "--stdin", text=weak).returncode != 0
+    must(served, "api-keys", "add", "prometheus", "--stdin", text=secret + "\n")
+    assert Api(served.api_port, ("prometheus", secret)).ask("GET", "/api/v5/status")[0] == 200
 
 
 def test_tls_is_the_default_with_a_certificate(net, program, tmp_path):

@@ -135,5 +135,5 @@ def test_the_invitation_of_a_datacenter_extends_the_template_once(net):
 
     unusual = before.replace('to = ["datacenter"]', 'to = [{ upstream = "datacenter" }]', 1)
     template.write_text(unusual)
-    done = invite("sin")
+    done = invite("sin", "sin.example:3706", "--fleet", keys, "--replace")
     assert done.returncode == 0 and "warning" in done.stderr and template.read_text() == unusual

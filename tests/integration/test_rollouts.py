@@ -1,4 +1,5 @@
 """Signed plans reach real gateways in waves. A gateway takes a bad one back, and the rollout stops."""
+import subprocess
 import tomllib
 
 from harness import disks, managed
@@ -173,6 +174,31 @@ def test_a_plan_with_trust_replaces_key_and_authorities(shops, net):
     manager.restart()
     shops.apply("--key", net.folder / "next/plan.key")
     shops.wait_phases("done")
+
+
+def test_a_change_of_the_authority_waits_for_an_absent_gateway(shops, net):
+    manager, other = shops.add_manager().start(), Pki(net, "other").folder
+    present, absent = shops.start_gateways("shop-1", "shop-2", allow="config,trust")
+    shops.kill_agent("shop-2")
+    absent.stop()
+    both = (other / "ca.crt").read_text() + manager.tables["tls"]["ca"].read_text()
+    (shops.folder / "both.crt").write_text(both)
+    shops.roll_out([present, absent], template=None, authorities="both.crt")
+    shops.wait_phases("done", "pending")
+
+    def renew(authority):
+        request = run(manager, "pki", "request", "--renew").stdout
+        signed = subprocess.run([net.program, "pki", "sign", authority], input=request, capture_output=True, text=True, check=True)
+        return run(manager, "pki", "install", text=signed.stdout + both)
+    assert renew(shops.pki.folder).returncode == 0
+    refused = renew(other)
+    assert refused.returncode == 1 and "shop-2" in refused.stderr and "shop-1" not in refused.stderr
+    shops.start_agent(absent.start())
+    shops.wait_phases("done", "done")
+    wait_until(lambda: renew(other).returncode == 0, 60, "the report of the new authority", step=1)
+    manager.restart()
+    shops.write(present, absent)
+    shops.check_delivered()
 
 
 def test_a_critical_alarm_or_silence_during_the_soak_time_is_a_failure(shops, small_disk):  # noqa: F811

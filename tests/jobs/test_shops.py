@@ -43,7 +43,7 @@ def with_package(commands):
 class Job:
     def __init__(self, site):
         self.site, self.page, self.operator = site, Recipe(None, "shops.md"), site["operator"]
-        self.agents, self.sent = {}, []
+        self.agents, self.sent, self.manager = {}, [], "fra"
         for name in (*DATACENTERS, *SHOPS):
             site[name].run("mkdir /srv/till")
 
@@ -76,7 +76,7 @@ class Job:
 
     def wait_done(self):
         def places():
-            return self.ask("fra", "fleet status gateways")["data"]
+            return self.ask(self.manager, "fleet status gateways")["data"]
         wait_until(lambda: [row["phase"] for row in places()] == ["done"] * len(SHOPS), POLLS, lambda: str(places()), step=1)
 
     def check_traffic(self, mark):
@@ -88,7 +88,7 @@ class Job:
             self.sent.append((shop, town, mark))
             device = f"mosquitto_sub {login_at(shop)} -c -i door-{mark} -t commands/press-1/{mark}"
             self.operator.run(f"{device} -E")
-            self.site["fra"].run(f"posthouse publish gateways/{shop}/commands/press-1/{mark} for-{shop} --qos 1")
+            self.site[self.manager].run(f"posthouse publish gateways/{shop}/commands/press-1/{mark} for-{shop} --qos 1")
             assert self.operator.run(f"{device} -C 1 -W 100") == f"for-{shop}\n"
         for name in DATACENTERS:
             for category, key, value in ("messages", "topic", "responses/press-1/door"), ("till", "file", "/srv/till/sales.log"):
@@ -268,3 +268,126 @@ def test_shops_reach_two_datacenters_for_ten_years(site):
     assert job.ask("sin", "status")["fleet"]["revoked_keys"] == 1  # of the replaced machine
     revocation, = Recipe("Revoke a device", "shops.md").scripts  # the test of the appliances runs it
     assert page.scripts == [with_package(revocation)]
+
+
+class SecondWeek(Job):
+    """The steps of docs/takeover.md, after those of docs/shops.md."""
+    BULK = 600  # messages of 8 KB, which are more than the spool of their route takes
+
+    def __init__(self, site):
+        super().__init__(site)
+        self.to_sin, self.plan_from_sin, self.to_fra = map(with_package, Recipe(None, "takeover.md").scripts)
+        self.setup, self.connect = map(with_package, self.page.scripts[:2])
+
+    def first_day(self):
+        self.operator.run(self.setup)
+        self.operator.write("fleet-fra/gateways.csv", self.page.blocks["csv"][0])
+        self.append("gateway.toml", *self.page.toml)
+        self.append("fleet.toml", 'soak = "1s"\n')
+        self.operator.run("""sed -i '/^name = "messages"/a spool.size_max = "2MiB"' fleet-fra/gateway.toml""")
+        self.operator.run(self.connect)
+        for shop in SHOPS:
+            self.start_agent(shop)
+        self.wait_done()
+        self.check_traffic("first")
+
+    def wait_for(self, read, expected):
+        wait_until(lambda: read() == expected, POLLS, lambda: f"{expected}, not {read()}", step=0.5)
+
+    def certificates(self, name):
+        return {row["name"]: row["state"] for row in self.ask(name, "fleet certificates")["data"]}
+
+    def invite_spare(self, name, options=""):
+        self.operator.run(f"ssh root@{name} posthouse fleet invite shop-3 --address fra.example:3706 --allow config {options}"
+                          "| ssh root@shop-3 posthouse config apply --no-confirm")
+
+    def revoke_a_gateway(self):
+        self.site["shop-3"].run("mkdir /srv/till")
+        self.invite_spare("fra")
+        self.wait_for(lambda: self.certificates("fra").get("shop-3"), "valid")
+        self.site["fra"].run("posthouse fleet revoke shop-3")
+        self.wait_for(lambda: self.certificates("sin"), self.certificates("fra"))
+
+    def power(self, name, verb):
+        self.site[name].run(f"systemctl {verb} posthouse")
+
+    def take_over(self, name, command):
+        assert "waiting and retained commands" in self.operator.run(command.replace(" |", " --dry-run |"))
+        self.check_stands_by(name)
+        assert f"{name} manages the fleet now" in self.operator.run(command)
+        assert json.loads(self.operator.run(command.strip() + " --json"))["changed"] is False
+        self.manager = name
+
+    def check_stands_by(self, name):
+        def refusal():
+            return self.site[name].attempt("posthouse fleet revoke shop-0").stderr
+        wait_until(lambda: "run this on the manager" in refusal(), POLLS, refusal, step=0.5)
+
+    def door(self, shop, options):
+        return self.operator.run(f"mosquitto_sub -h {shop}.example {LOGIN} -c -i week -t commands/press-1/week {options}")
+
+    def command(self, name, shop, text):
+        self.site[name].run(f"posthouse publish gateways/{shop}/commands/press-1/week {text} --qos 1")
+
+    def dropped(self, route, target):
+        rows = self.ask("shop-1", "status")["routes"]
+        return sum(row["dropped"] for row in rows if (row["route"], row["target"]) == (route, target))
+
+    def bulk_at(self, name):
+        return int(self.site[name].attempt("posthouse events read messages | grep -c sensors/bulk").stdout)
+
+    def fill_the_queue_for_fra(self):
+        self.site["shop-1"].run(f"head -c {self.BULK * 6000} /dev/urandom | base64 -w 8000 | mosquitto_pub -q 1 -t sensors/bulk -l")
+        self.wait_for(lambda: self.bulk_at("sin"), self.BULK)
+
+    def send_a_plan(self):
+        """It adds a route to the lost datacenter, and the first configuration of a shop that was revoked."""
+        self.append("gateways.csv", "shop-3,oslo,fra.example:3706,shop-3.example\n")
+        self.append("gateway.toml", '[[route]]\nname = "late"\ncategories = ["late"]\nto = ["datacenter", "sin"]\n')
+        self.operator.run(self.plan_from_sin)
+        self.invite_spare("sin", "--replace")
+        self.start_agent("shop-3")
+        self.wait_for(lambda: [row["phase"] for row in self.ask("sin", "fleet status gateways")["data"]], ["done"] * 3)
+
+
+def test_the_second_week(site):
+    job = SecondWeek(site)
+    job.first_day()
+    revision = site["sin"].run("posthouse config history")
+    job.operator.run(job.setup)
+    assert site["sin"].run("posthouse config history") == revision
+    job.revoke_a_gateway()
+    for shop in SHOPS:
+        job.door(shop, "-E")
+
+    job.power("shop-2", "stop")
+    job.power("fra", "stop")
+    job.take_over("sin", job.to_sin)
+    assert job.certificates("sin") == {"shop-1": "valid", "shop-2": "valid", "shop-3": "revoked"}
+    for shop in SHOPS:
+        job.command("sin", shop, "from-sin")
+    job.fill_the_queue_for_fra()
+    job.power("shop-2", "start")
+    for shop in SHOPS:
+        assert job.door(shop, "-C 1 -W 100") == "from-sin\n"
+    job.send_a_plan()
+
+    job.power("fra", "start")
+    job.command("fra", "shop-1", "from-fra")
+    job.check_stands_by("fra")
+    job.check_traffic("second")
+    job.command("sin", "shop-1", "last")
+    assert job.door("shop-1", "-C 1 -W 100") == "last\n"
+    assert 0 < job.bulk_at("fra") == job.BULK - job.dropped("messages", "datacenter") < job.BULK
+    job.wait_for(lambda: job.certificates("fra"), dict.fromkeys([*SHOPS, "shop-3"], "valid"))
+
+    job.power("sin", "stop")
+    job.take_over("fra", job.to_fra.replace(" |", " --drop-queued |"))
+    job.command("fra", "shop-1", "back")
+    assert job.door("shop-1", "-C 1 -W 100") == "back\n"
+    site["shop-1"].run("echo only-for-fra >> /srv/till/other.log")
+    job.wait_for(lambda: job.dropped("all", "sin"), 1)
+    job.power("sin", "start")
+    job.check_stands_by("sin")
+    job.check_traffic("third")
+    job.check_no_alarms()

@@ -12,7 +12,8 @@ namespace ph::link {
 struct Ask {
   static constexpr size_t kOriginMax = 64;
   static constexpr size_t kBodyMax = 4UL * 1024;
-  /// A relay also passes on kinds that are not listed here. 9 is taken (service/link/state_announcements.h).
+  /// A relay also passes on kinds that are not listed here. 9 is taken (service/link/state_announcements.h), and
+  /// so are 20 and 21 (core/fleet/takeover.h).
   enum class Kind : uint8_t { certificate = 1, standing, progress, document, update, action, witness, receipts };
 
   uint64_t id = 0;  // unique among the open requests of a connection

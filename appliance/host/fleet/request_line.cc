@@ -33,6 +33,18 @@ Result<boost::json::object> object_from(const std::string& socket, const std::st
   return std::move(parsed.get_object());
 }
 
+/// A former manager may be gone for good, so its absence is no fault of a plan. Release 0.4.0 lacks the route.
+void ignore_former_managers(const std::string& socket, fleet::Health& health) {
+  const auto state = object_from(socket, fleet::kTakeoverPath);
+  const boost::json::value* const former = state ? state->if_contains("former_upstreams") : nullptr;
+  if (!former || !former->is_array()) return;
+  for (const boost::json::value& one : former->get_array()) {
+    const std::string name(one.is_string() ? one.get_string().c_str() : "");
+    std::erase_if(health.targets, [&](const fleet::Health::Target& target) { return target.name == name; });
+    std::erase_if(health.alarms, [&](const fleet::Health::Fault& alarm) { return alarm.about.ends_with(" " + name); });
+  }
+}
+
 fleet::Health::Target health_of_target(const boost::json::object& upstream, const boost::json::object& status) {
   fleet::Health::Target out{.name = text_field(upstream, "name")};
   for_each_object(upstream, "receivers", [&](const boost::json::object& receiver) {
@@ -128,6 +140,7 @@ Result<fleet::Health> RequestLine::health() const {
   });
   // A gateway has at least fleet.upstream. Without this check, a node that is starting would have no broken target.
   if (out.targets.empty() && out.alarms.empty()) return fail(kNoManager, "the node has not opened its upstreams");
+  ignore_former_managers(socket, out);
   for_each_object(status, "inputs", [&](const boost::json::object& input) {
     out.inputs.push_back({text_field(input, "name"), number_field(input, "received")});
   });

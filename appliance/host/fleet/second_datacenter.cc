@@ -1,11 +1,13 @@
 #include "host/fleet/second_datacenter.h"
 
 #include <fmt/core.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <filesystem>
 #include <sstream>
 
+#include "base/join.h"
 #include "base/mask.h"
 #include "base/name.h"
 #include "core/fleet/first_tables.h"
@@ -17,6 +19,7 @@
 #include "io/clock.h"
 #include "io/fleet_issuer.h"
 #include "io/text_file.h"
+#include "io/tls/pki_revocation.h"
 
 namespace ph::host {
 namespace {
@@ -36,8 +39,9 @@ clock = "floor"
 [fleet]
 upstream = "manager"
 issuers = {issuers}
+keys = {keys}
 
-# It brings the revocations, and carries no events.
+# It brings the revocations and a copy of the manager's state, and carries no events.
 [[upstream]]
 name = "manager"
 addresses = {managers}
@@ -50,19 +54,20 @@ dir = "{data}/events"
 {envelopes}
 {grants}{routes})";
 
-Result<std::vector<std::string>> fleet_issuers(const std::string& directory) {
+Result<std::vector<std::string>> fleet_list(const std::string& directory, const std::string& key) {
   const std::string file = directory + "/relay.toml";
   PH_ASSIGN(const std::string text, io::read_text(file));
   const settings::Value root = settings::read_tree(text);
   std::vector<std::string> out;
-  if (const settings::Value* const list = settings::At{&root}.inner("fleet").value("issuers"))
+  if (const settings::Value* const list = settings::At{&root}.inner("fleet").value(key))
     for (const settings::Value& item : list->items) out.push_back(item.text);
-  if (out.empty()) return fail(kBadSetup, file + " has no `fleet.issuers`");
+  if (out.empty()) return fail(kBadSetup, file + " has no `fleet." + key + "`");
   return out;
 }
 
 Result<std::string> datacenter_configuration(const DatacenterRequest& request, const settings::HostPort& address) {
-  PH_ASSIGN(const std::vector<std::string> issuers, fleet_issuers(request.directory));
+  PH_ASSIGN(const std::vector<std::string> issuers, fleet_list(request.directory, "issuers"));
+  const auto keys = fleet_list(request.directory, "keys").value_or(std::vector<std::string>());
   std::string grants;
   std::vector<std::string> granted;
   for (const std::string& issuer : io::from_base64(issuers)) {
@@ -76,9 +81,9 @@ Result<std::string> datacenter_configuration(const DatacenterRequest& request, c
   const std::string link = address.is_loopback() ? request.address : "*:" + std::to_string(address.port);
   std::string text = fmt::format(
       fmt::runtime(kDatacenter), fmt::arg("name", request.name), fmt::arg("issuers", settings::quoted_list(issuers)),
-      fmt::arg("managers", settings::quoted_list(request.managers)), fmt::arg("listener", fleet::kLocalListener),
-      fmt::arg("link", settings::in_quotes(link)), fmt::arg("data", settings::Node{}.data_dir),
-      fmt::arg("envelopes", fleet::kEnvelopes), fmt::arg("grants", grants),
+      fmt::arg("keys", settings::quoted_list(keys)), fmt::arg("managers", settings::quoted_list(request.managers)),
+      fmt::arg("listener", fleet::kLocalListener), fmt::arg("link", settings::in_quotes(link)),
+      fmt::arg("data", settings::Node{}.data_dir), fmt::arg("envelopes", fleet::kEnvelopes), fmt::arg("grants", grants),
       fmt::arg("routes", fleet::datacenter_routes()));
   for (const settings::Diagnostic& d : settings::parse(text, {}).diagnostics)
     if (d.severity == settings::Severity::error) return fail(kBadSetup, d.message);
@@ -126,7 +131,38 @@ bool sends_to(const settings::Value& route, const std::string& upstream) {
          });
 }
 
+std::string invitations_file(const DatacenterRequest& request) {
+  return std::filesystem::absolute(request.directory) / "datacenters.txt";
+}
+
+std::string invitation_line(const DatacenterRequest& request) {
+  return request.name + " " + request.address + " " + join_texts(request.managers, " ") + "\n";
+}
+
+/// A replacement of the first datacenter has the address of the upstream "datacenter".
+bool is_in_table(const DatacenterRequest& request) {
+  std::string cells = io::read_text(request.directory + "/gateways.csv").value_or("") + ",";
+  std::ranges::replace_if(cells, [](char c) { return std::string_view("\r\n\" ;").contains(c); }, ',');
+  return cells.contains("," + request.address + ",");
+}
+
 }  // namespace
+
+bool is_invited(const DatacenterRequest& request) {
+  if (!("\n" + io::read_text(invitations_file(request)).value_or("")).contains("\n" + invitation_line(request)))
+    return false;
+  const auto issued = io::pki_list(request.directory + "/authority");
+  return issued &&
+         std::ranges::any_of(*issued, [&](const auto& one) { return one.name == request.name && !one.revoked; });
+}
+
+Result<> record_invitation(const DatacenterRequest& request) {
+  std::string text;
+  std::istringstream lines(io::read_text(invitations_file(request)).value_or(""));
+  for (std::string line; std::getline(lines, line);)
+    if (!line.starts_with(request.name + " ")) text += line + "\n";
+  return replace_file(invitations_file(request), text + invitation_line(request), {0644, ::geteuid(), ::getegid()});
+}
 
 Result<FleetFiles> invite_datacenter(const DatacenterRequest& request) {
   if (!is_name(request.name)) return fail(kBadSetup, "the name of a datacenter is " + std::string(kNameRule));
@@ -155,7 +191,7 @@ Result<> add_datacenter_to_template(const DatacenterRequest& request) {
   const auto is_named = [&](const settings::Value& row) {
     return row.find("name") && row.find("name")->value.text == request.name;
   };
-  if (has_row(settings::read_tree(text), "upstream", is_named)) return {};
+  if (has_row(settings::read_tree(text), "upstream", is_named) || is_in_table(request)) return {};
   text = with_target(text, request.name);
   // An appended [[upstream.subscribe]] belongs to the last upstream, which must remain the one with the commands.
   text.insert(std::min(text.find("\n[[upstream]]"), text.size()),

@@ -16,11 +16,16 @@ struct DatacenterRequest {
   std::vector<std::string> managers;  // HOST:PORT, as it reaches them
 };
 
+/// Returns true if datacenters.txt in the directory has this request, and the name has a certificate that is not
+/// revoked.
+bool is_invited(const DatacenterRequest& request);
+/// Makes this request the line of its name in that file. Call it when the invitation is handed out.
+Result<> record_invitation(const DatacenterRequest& request);
 /// Returns its configuration, key and certificates, for `config apply`. The authority records the certificate.
 /// Errors: fleet.bad_setup, pki.*, file.*
 Result<FleetFiles> invite_datacenter(const DatacenterRequest& request);
 /// Makes the template gateway.toml send to the new node what it sends to the manager, and keeps its comments. Changes
-/// nothing if it has that upstream, or on failure.
+/// nothing if it has that upstream or gateways.csv that address, or on failure.
 Result<> add_datacenter_to_template(const DatacenterRequest& request);
 
 }  // namespace ph::host

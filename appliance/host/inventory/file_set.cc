@@ -125,6 +125,7 @@ Result<settings::Outcome> check_staged(const std::string& text, const std::strin
 /// Returns the files of an archive by their paths in it.
 Result<Bundle> unpack_bundle(ByteView archive) {
   PH_ASSIGN(auto entries, tar::read_files(archive));
+  if (entries.size() == 1 && entries.front().name == kNoChangeFile) return Bundle{};
   // macOS adds hidden files with attributes.
   std::erase_if(entries, [](const tar::File& f) { return fs::path(f.name).filename().native().starts_with('.'); });
   if (entries.empty()) return fail(kBadSettingsFile, "the archive has no files");

@@ -19,6 +19,9 @@ using FileSet = std::map<std::string, std::optional<std::string>>;
 /// Limits of kConfigDirectory without its revisions. A change that adds to a full directory is refused.
 inline constexpr size_t kStoredFilesMax = 256, kStoredBytesMax = 16UL << 20;
 
+/// An archive with only this file changes nothing. Any other one without files is refused, as a failed pipe makes it.
+inline constexpr std::string_view kNoChangeFile = ".unchanged";
+
 struct Bundle {
   std::optional<std::string> configuration;
   FileSet files;

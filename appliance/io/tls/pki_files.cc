@@ -313,7 +313,8 @@ Result<PkiRequested> pki_request(const PkiPlace& place, const std::vector<std::s
   return out;
 }
 
-Result<PkiCertificate> pki_install(const PkiPlace& place, std::string_view pem, bool replace_authorities) {
+Result<PkiCertificate> pki_install(const PkiPlace& place, std::string_view pem, bool replace_authorities,
+                                   const std::function<Result<>(const PkiAccepts&)>& last_check) {
   PH_ASSIGN(const std::string directory, directory_of(place));
   mbed::Generator generator;
   mbed::Certificates certificates;
@@ -342,6 +343,8 @@ Result<PkiCertificate> pki_install(const PkiPlace& place, std::string_view pem, 
   if (authorities.empty())
     return fail(pki_errors::untrusted, "the certificate of the authority is missing: append it to the input");
   PH_TRY(check_trust(bundle, authorities, place.node));
+  if (last_check)
+    PH_TRY(last_check([&](const std::string& theirs) { return check_trust(bundle, theirs, place.node).has_value(); }));
   Contents next;
   next[fs::path(place.ca).filename()] = authorities;
   next[fs::path(place.certificate).filename()] = bundle.chain;

@@ -11,6 +11,7 @@
 #pragma once
 
 #include <boost/json/object.hpp>
+#include <functional>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -57,11 +58,15 @@ struct PkiRequested {
 Result<PkiRequested> pki_request(const PkiPlace& place, const std::vector<std::string>& dns,
                                  const std::vector<std::string>& ip, bool renew, std::optional<KeyType> key_type = {});
 
+/// Returns true if a peer with these authorities, in PEM, accepts the new certificate.
+using PkiAccepts = std::function<bool(const std::string& authorities)>;
+
 /// Installs the certificate of this node from `pem`, which may also hold intermediate certificates and authorities; at
 /// most kPkiInstallMax bytes. Without an authority in `pem` the present ones stay. The certificate must belong to a key
 /// of this node, be valid now, have the node's name and role, and lead to an authority. Authorities that are missing in
-/// `pem` are removed only with `replace_authorities`.
-Result<PkiCertificate> pki_install(const PkiPlace& place, std::string_view pem, bool replace_authorities);
+/// `pem` are removed only with `replace_authorities`. `last_check` may be null; if it fails, nothing changes.
+Result<PkiCertificate> pki_install(const PkiPlace& place, std::string_view pem, bool replace_authorities,
+                                   const std::function<Result<>(const PkiAccepts&)>& last_check = nullptr);
 
 /// Returns the first certificate of a PEM text.
 Result<PkiCertificate> pki_read(std::string_view pem);

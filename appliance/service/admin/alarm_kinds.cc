@@ -240,6 +240,10 @@ constexpr AlarmKind kAlarmKinds[] = {
      "events, but gets no renewal.",
      "If the gateway is yours, run `posthouse fleet adopt NAME`, otherwise `posthouse fleet revoke NAME --key KEY`. "
      "Without a restore, the issuer's key may be stolen."},
+    {"fleet_copy_outdated", Severity::warning,
+     "This datacenter gets no changes from the manager of the fleet. A takeover would lack them.",
+     "Check the manager, and that the templates have an upstream with the name of this node. If the manager is lost, "
+     "see `posthouse fleet takeover` on your own machine."},
     {"fleet_full", Severity::error, "The list of gateways is full. New gateways are neither listed nor watched.",
      "Raise fleet.gateways_max, or remove old gateways with `posthouse fleet forget`."},
     {"fleet_issuer_expires", Severity::warning,

@@ -198,11 +198,13 @@ void ApiLogin::add_routes(http::Router& router) {
               {.summary = "Changes the members of an API key that the request has.",
                .body = body,
                .response = fields_of(kKeyColumns)}});
+  std::vector<http::Property> of_new = body;
+  of_new.push_back({"api_secret", "string", "A secret that another node has made. Default: a new one."});
   router.add({"POST",
               keys,
               Role::administrator,
               [this](const ExchangePtr& e) { add_key(e); },
-              {.summary = "Creates an API key.", .body = body, .response = fields_of(kNewKeyColumns)}});
+              {.summary = "Creates an API key.", .body = of_new, .response = fields_of(kNewKeyColumns)}});
   router.add({"GET",
               keys + "/{name}",
               Role::administrator,
@@ -293,13 +295,19 @@ void ApiLogin::list_keys(const http::ExchangePtr& exchange) const {
 }
 
 void ApiLogin::add_key(const http::ExchangePtr& exchange) {
-  const json::value parsed = parse_json(exchange->body());
+  json::value parsed = parse_json(exchange->body());
   if (!parsed.is_object()) return refuse_key(exchange, 400, "BAD_REQUEST", "the body must be a JSON object");
+  const std::string secret = parsed.get_object().contains("api_secret")
+                                 ? find_text(parsed.get_object(), "api_secret").value_or("")
+                                 : security::base64url_encode(crypto_.random(kSecretBytes));
+  parsed.get_object().erase("api_secret");
+  // The stored digest is fast, so a secret must not be a password that someone has chosen.
+  if (security::base64url_decode(secret).value_or("").size() != kSecretBytes)
+    return refuse_key(exchange, 400, "BAD_REQUEST", "api_secret must be a secret that another node has made");
   ApiKey key{.role = Role::viewer, .created_at = loop_.wall_now()};
   if (const auto read = read_key(parsed.get_object(), key.created_at, key); !read)
     return refuse_key(exchange, 400, "BAD_REQUEST", read.error().detail);
   const std::string name = find_text(parsed.get_object(), "name").value_or("");
-  const std::string secret = security::base64url_encode(crypto_.random(kSecretBytes));
   key.digest = crypto_.digest(port::Hash::sha256, secret);
   json::object made = row_json(kNewKeyColumns, {NamedKey{name, key}, secret});
   keys_.add(name, std::move(key), [exchange, made = std::move(made)](Result<> outcome) {

@@ -13,6 +13,8 @@ namespace ph::fleet {
 
 class GatewayRecords;
 
+inline constexpr const char* kTakeoverPath = "/api/v5/fleet/takeover";
+inline constexpr const char* kAuthoritiesPath = "/api/v5/fleet/authorities";
 inline constexpr std::string_view kFleetPath = "/api/v5/fleet";
 inline constexpr std::string_view kMemberPath = "/api/v5/fleet/self";
 inline constexpr std::string_view kAgentPath = "/api/v5/fleet/self/requests";  // takes an AgentRequest

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "base/join.h"
 #include "base/mask.h"
 #include "codec/json/read.h"
 #include "core/fleet/first_tables.h"
@@ -184,10 +185,13 @@ constexpr Column<std::pair<std::string, std::string>> kRevokedColumns[] = {
 Result<> invite(const http::ExchangePtr& exchange, const EnrolmentApi& api) {
   const json::value parsed = parse_json(exchange->body());
   if (!parsed.is_object()) return fail(kBadInvitation, "the body must be a JSON object");
-  const json::object& body = parsed.get_object();
+  json::object body = parsed.get_object();
   const std::string unknown =
       unknown_member(body, {"names", "addresses", "allow", "uses", "lifetime_seconds", "replace", "unchecked"});
   if (!unknown.empty()) return fail(kBadInvitation, "an invitation has no " + unknown);
+  PH_ASSIGN(const auto addresses, list_member(body, "addresses"));
+  const std::vector<std::string> present = api.present_addresses(addresses);
+  body["addresses"] = json::value_from(present);
   PH_ASSIGN(const uint64_t uses, number_member(body, "uses", 1, kUsesMax));
   PH_ASSIGN(const uint64_t seconds, number_member(body, "lifetime_seconds", 7 * kDaySeconds, 730 * kDaySeconds));
   const Invitation invitation{.token = to_hex(api.crypto.random(20)),
@@ -200,6 +204,8 @@ Result<> invite(const http::ExchangePtr& exchange, const EnrolmentApi& api) {
   PH_ASSIGN(shown.configuration, seed_of(body, invitation, held, api));
   PH_ASSIGN(shown.authorities, api.authorities());
   PH_ASSIGN(shown.warnings, check_addresses(body, api));
+  if (present != addresses)
+    shown.warnings.emplace_back("this node has taken over, so the invitation leads to " + join_texts(present));
   if (held)
     shown.warnings.emplace_back(
         "the gateway reads no files until it has taken a plan with a template, so that no line misses its filters");

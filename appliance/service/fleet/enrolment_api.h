@@ -26,6 +26,8 @@ struct EnrolmentApi {
   std::function<std::string(const std::string& host)> names_without;
   /// Returns true if the gateways of this name or pattern may get the commands of core/fleet/first_tables.h.
   std::function<bool(const std::string& names)> has_grant;
+  /// Replaces the addresses of a manager from which this node has taken over.
+  std::function<std::vector<std::string>(std::vector<std::string>)> present_addresses = std::identity();
 };
 void add_enrolment_routes(http::Router& router, const EnrolmentApi& api);
 

@@ -44,6 +44,11 @@ bool Enrolments::invites_replacement(const std::string& name, const std::string&
   return row && row->replace && row->names == name && row->used < row->uses && now() < row->until;
 }
 
+std::string Enrolments::seal_of(const Receipt& receipt) const {
+  if (!issuing_) return {};
+  return crypto_.hmac(port::Hash::sha256, issuing_->secret, receipt.claim()).substr(0, Receipt::kSealBytes);
+}
+
 /// Returns another name that is enrolled with the key; empty if there is none. Rows of release 0.2.0 can share a key.
 std::string Enrolments::other_holder(const std::string& key, const std::string& name) const {
   for (const auto& [place, row] : tables_.scan(kEnrolmentPrefix)) {

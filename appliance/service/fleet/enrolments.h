@@ -7,6 +7,7 @@
 #include <string>
 #include <vector>
 
+#include "core/fleet/receipts.h"
 #include "service/fleet/jobs.h"
 #include "service/fleet/revocations.h"
 
@@ -59,6 +60,8 @@ class Enrolments {
   bool is_revoked(const std::string& name) const;
   /// Returns true if the invitation with this id is open, and admits another key for the name.
   bool invites_replacement(const std::string& name, const std::string& id) const;
+  /// Returns an empty text if the node has no key of an issuer.
+  std::string seal_of(const Receipt& receipt) const;
   const std::optional<Issuing>& issuing() const { return issuing_; }
   uint64_t issued() const { return issued_; }
 

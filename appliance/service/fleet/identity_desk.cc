@@ -150,14 +150,10 @@ void IdentityDesk::make_receipts(const table::Keys& rows) {
 }
 
 link::Answer IdentityDesk::exchange(const ReceiptList& theirs) {
-  const auto& issuing = enrolments_.issuing();
-  if (!issuing) return link::Answer::unavailable("this node has no fleet.manager.issuer_key");
-  const auto seal_of = [&](const Receipt& receipt) {
-    return crypto_.hmac(port::Hash::sha256, issuing->secret, receipt.claim()).substr(0, Receipt::kSealBytes);
-  };
+  if (!enrolments_.issuing()) return link::Answer::unavailable("this node has no fleet.manager.issuer_key");
   // The time for the comparison of digests reveals nothing about the right seal.
   const auto is_sealed = [&](const Receipt& one) {
-    return digest_of(crypto_, one.seal) == digest_of(crypto_, seal_of(one));
+    return digest_of(crypto_, one.seal) == digest_of(crypto_, enrolments_.seal_of(one));
   };
   std::vector<Receipt> forgotten;
   for (const Receipt& one : theirs.all)
@@ -166,7 +162,7 @@ link::Answer IdentityDesk::exchange(const ReceiptList& theirs) {
   ReceiptList out;
   for (const Receipt& own : receipts_.list().all | std::views::take(ReceiptList::kAtMember))
     if (const Receipt* const held = theirs.find(own.key); !held || !is_sealed(*held))
-      out.all.push_back({own.key, own.name, own.at, seal_of(own)});
+      out.all.push_back({own.key, own.name, own.at, enrolments_.seal_of(own)});
   return link::Answer::of(peer::pack(out));
 }
 

@@ -30,7 +30,7 @@ class MemberHost {
   virtual ~MemberHost() = default;
 
   virtual const settings::Settings& in_use() const = 0;
-  /// Sends a request to fleet.upstream.
+  /// Sends a request to the manager.
   virtual void ask(link::Ask ask, Way way, link::OnAnswer done) = 0;
   /// Returns true if any port accepts the certificates of enrolled gateways.
   virtual bool trusts_issuer() const = 0;
@@ -55,7 +55,8 @@ class MemberHost {
   /// As io::FleetTrust::set_time().
   virtual void use_time(std::optional<WallTime> now) = 0;
 
-  const settings::Fleet& options() const { return in_use().fleet; }
+  /// Returns [fleet]. After a takeover, its upstream is the one to the present manager.
+  virtual const settings::Fleet& options() const { return in_use().fleet; }
   link::Ask own(link::Ask::Kind kind, std::string body) const {
     return {.kind = kind, .origin = in_use().node.name, .body = std::move(body)};
   }

@@ -15,13 +15,14 @@ constexpr size_t kPacedMax = 256;
 
 struct ShownMember {
   const settings::Settings& in_use;
+  const std::string& upstream;
   const Member& of;
   const Progress& progress;
 };
 
 constexpr Column<ShownMember> kMemberColumns[] = {
     {"name", "string", "", PH_VALUE(row.in_use.node.name)},
-    {"upstream", "string?", "null: the node has no manager.", PH_VALUE(admin::text_or_null(row.in_use.fleet.upstream))},
+    {"upstream", "string?", "null: the node has no manager.", PH_VALUE(admin::text_or_null(row.upstream))},
     {"enrolled", "boolean", "Whether its certificate is from a manager.",
      PH_VALUE(row.of.certificate_end().has_value())},
     {"certificate_until_at", "string?", "", PH_VALUE(row.of.certificate_end())},
@@ -99,7 +100,7 @@ void MemberRequests::serve_agent(const http::ExchangePtr& exchange) {
 }
 
 std::string MemberRequests::status_document() const {
-  return row_text(kMemberColumns, {host_.in_use(), member_, progress_});
+  return row_text(kMemberColumns, {host_.in_use(), options().upstream, member_, progress_});
 }
 
 void MemberRequests::add_routes(http::Router& router) {

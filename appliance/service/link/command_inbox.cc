@@ -48,7 +48,7 @@ CommandInbox::CommandInbox(Options options, CommandSwitch& commands, const Comma
 
 void CommandInbox::start() {
   watch_ = switch_.watch([this](const std::string& upstream) {
-    if (upstream != options_.upstream || (channel_ && !parked_)) return;
+    if (!switch_.carries(upstream, {options_.upstream}) || (channel_ && !parked_)) return;
     failures_ = 0;
     if (!state_.refused) since_ = loop_.now();
     open_after({});

@@ -93,6 +93,9 @@ void CommandOutlet::start(uint64_t id, Channel& channel) {
     const std::vector<uint64_t>& last = channel.open.last_broker;
     const std::vector<uint64_t> own = switch_.broker_hashes();
     channel.other_broker = !last.empty() && std::ranges::find_first_of(last, own) == last.end();
+    // After a takeover, the former manager cannot have had the commands that were published here.
+    if (const std::optional<Instant>& since = switch_.takeover().manages_since)
+      request.unserved_ms = std::max(request.unserved_ms, static_cast<uint64_t>((switch_.loop().now() - *since) / 1ms));
     channel.session = switch_.options().broker->open(
         {std::move(request), decision.expiry, connection_.peer().address, channel.other_broker},
         std::bind_front(&CommandOutlet::from_broker, this, id));
@@ -210,7 +213,7 @@ void CommandOutlet::from_broker(uint64_t id, port::CommandEvent event) {
     state->broker = switch_.broker_hashes();
     state->broker.resize(std::min(state->broker.size(), link::kBrokerHashesMax));
     state->broker_name = switch_.options().node_name;
-    state->other_broker = channel->other_broker;
+    state->other_broker = channel->other_broker && !switch_.takeover().manages_since;
     state->takes_outcomes = channel->open.reports_outcomes;
     send_state(id, *channel, *state);
   } else if (const auto* count = std::get_if<link::ChannelOutcomesTaken>(&event)) {

@@ -66,7 +66,11 @@ CommandUplink::CommandUplink(CommandSwitch& owner, std::string upstream, const l
 CommandUplink::~CommandUplink() {
   std::erase(owner_.uplinks_, this);
   ++owner_.revision_;
-  while (!channels_.empty()) channels_.begin()->second->end("the link to '" + peer_ + "' has ended");
+  end_channels("the link to '" + peer_ + "' has ended");
+}
+
+void CommandUplink::end_channels(const std::string& reason) {
+  while (!channels_.empty()) channels_.begin()->second->end(reason);
 }
 
 bool CommandUplink::take(const link::Channel& frame) {
@@ -96,10 +100,28 @@ bool CommandUplink::take(const link::Channel& frame) {
   return true;
 }
 
+void CommandSwitch::follow(Takeover takeover) {
+  const Takeover before = std::exchange(takeover_, std::move(takeover));
+  if (before.former == takeover_.former && before.successor == takeover_.successor) return;
+  ++revision_;
+  for (CommandUplink* uplink : uplinks_) {
+    const bool replaced = uplink->upstream_ == before.successor && before.successor != takeover_.successor;
+    if (replaced || takeover_.former.contains(uplink->upstream_))
+      uplink->end_channels("another datacenter has taken over");
+  }
+  if (!takeover_.successor.empty()) watchers_.run(takeover_.successor);
+}
+
+bool CommandSwitch::carries(const std::string& upstream, const std::set<std::string>& wanted) const {
+  if (takeover_.former.contains(upstream)) return false;
+  const auto is_former = [this](const std::string& one) { return takeover_.former.contains(one); };
+  return wanted.contains(upstream) || (upstream == takeover_.successor && std::ranges::any_of(wanted, is_former));
+}
+
 link::ChannelState CommandSwitch::obstacle(const std::set<std::string>& upstreams) const {
   link::ChannelState out{.trouble = "'" + options_.node_name + "' has no link to a receiver"};
   for (const CommandUplink* uplink : uplinks_) {
-    if (!upstreams.contains(uplink->upstream_)) continue;
+    if (!carries(uplink->upstream_, upstreams)) continue;
     if (uplink->fault_.empty()) return {};
     out = {.refused = true, .trouble = uplink->fault_};
   }
@@ -110,7 +132,7 @@ std::unique_ptr<CommandUplink::Channel> CommandSwitch::open(const std::set<std::
                                                             link::ChannelOpen open, CommandUplink::Handler handler) {
   std::map<ByteView, CommandUplink*> usable;  // one connection to each receiver
   for (CommandUplink* uplink : uplinks_)
-    if (upstreams.contains(uplink->upstream_) && uplink->fault_.empty() &&
+    if (carries(uplink->upstream_, upstreams) && uplink->fault_.empty() &&
         uplink->connection_.unsent_bytes() < kUplinkUnsentMax)
       usable.emplace(uplink->peer_, uplink);
   if (usable.empty()) return nullptr;

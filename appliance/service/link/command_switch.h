@@ -5,6 +5,7 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <optional>
 #include <set>
 #include <string>
 #include <unordered_map>
@@ -68,6 +69,8 @@ class CommandUplink {
  private:
   friend class CommandSwitch;
 
+  void end_channels(const std::string& reason);
+
   CommandSwitch& owner_;
   const std::string upstream_;
   const std::string peer_;
@@ -113,12 +116,23 @@ class CommandSwitch {
     std::vector<NodeId> own_origins{};          // of the events that enter here: this node, and its MQTT bridges
     const port::Peers* cluster = nullptr;       // null: the node is in none
   };
+  /// The effect of a takeover of the fleet (core/fleet/docs/takeover.md).
+  struct Takeover {
+    std::set<std::string> former;            // upstreams that carry no commands any more
+    std::string successor{};                 // the upstream that stands in for them; empty: none
+    std::optional<Instant> manages_since{};  // this node has taken over
+  };
   CommandSwitch(Options options, port::Loop& loop) : options_(std::move(options)), loop_(loop) {}
 
   const Options& options() const { return options_; }
   port::Loop& loop() const { return loop_; }
   CommandStats& stats() { return stats_; }
 
+  /// Ends the channels at former managers.
+  void follow(Takeover takeover);
+  const Takeover& takeover() const { return takeover_; }
+  /// Returns true if the connections of `upstream` carry the channels for one of `wanted`.
+  bool carries(const std::string& upstream, const std::set<std::string>& wanted) const;
   /// Returns why no connection of these upstreams can carry a channel; no trouble if one can.
   link::ChannelState obstacle(const std::set<std::string>& upstreams) const;
   /// Returns null if there is an obstacle, or if the receiver does not read.
@@ -152,6 +166,7 @@ class CommandSwitch {
   const Options options_;
   port::Loop& loop_;
   std::vector<CommandUplink*> uplinks_;
+  Takeover takeover_;
   uint64_t revision_ = 0;
   Watchers<std::string> watchers_;
   CommandStats stats_;

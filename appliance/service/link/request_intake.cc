@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "base/guarded.h"
+#include "core/fleet/takeover.h"
 #include "service/link/requester.h"
 
 namespace ph::relay {
@@ -30,7 +31,7 @@ std::optional<link::Answer> RequestIntake::refusal(const link::Ask& ask, port::C
   const std::string& name = peer.certificate_name;
   const bool first = !std::exchange(asked_, true);
   if (name.empty()) {
-    if (!first || ask.kind != link::Ask::Kind::certificate)
+    if (!first || (ask.kind != link::Ask::Kind::certificate && ask.kind != fleet::kTakeoverAsk))
       return Answer::refused("a connection without a certificate may only request one");
     if (!desk_->strangers.try_take(kStrangersASecond, now))
       return Answer::unavailable("too many gateways request a certificate");
