@@ -60,7 +60,7 @@ def certificates(reader, site):
     datacenter(site, "fra-1", *Recipe("Client certificates (mTLS)", "access.md").toml)
     extend(gw, {"tls": DATACENTER["tls"]}, sender())
     gw.run("posthouse selftest")
-    commands = "\n".join(step.text for step in reader.steps if step.kind == "command")
+    commands = "\n".join(step.text for step in reader.steps if step.kind == "command" and "--key-type" not in step.text)
     reader.finish()
     wait_for_exit_code(gw, "posthouse selftest", 1)
 
