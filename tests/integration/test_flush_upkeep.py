@@ -53,7 +53,8 @@ def test_retention_does_not_wait_for_its_next_round(net):
     net.start()
     write(edge, 0)
     wait_until(lambda: edge.total("delivered") == 1)
-    wait_until(lambda: not readers.chunks(far.events_dir, "a") or (far.events_dir / "a/a_current").read_bytes() == b"")
+    current = far.events_dir / "a/a_current"  # made after the first chunk, which already counts as delivered
+    wait_until(lambda: current.exists() and current.stat().st_size == 0)
     time.sleep(1.1)  # the age of the closed chunk; rounds are 10 s apart
     assert far.rest()
     assert not readers.lines(far.events_dir, "a") and far.status()["files"]["expired_bytes"] == writers.LINE_BYTES
