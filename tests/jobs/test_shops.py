@@ -324,7 +324,7 @@ class SecondWeek(Job):
         wait_until(lambda: "run this on the manager" in refusal(), POLLS, refusal, step=0.5)
 
     def door(self, shop, options):
-        return self.operator.run(f"mosquitto_sub -h {shop}.example {LOGIN} -c -i week -t commands/press-1/week {options}")
+        return self.operator.run(f"mosquitto_sub {login_at(shop)} -c -i week -t commands/press-1/week {options}")
 
     def command(self, name, shop, text):
         self.site[name].run(f"posthouse publish gateways/{shop}/commands/press-1/week {text} --qos 1")
