@@ -90,8 +90,8 @@ void LostQueues::tick(Policy policy) {
 uint64_t LostQueues::bytes_max(const std::vector<port::EventSource*>& lost) const {
   uint64_t room = storage_.data_reserve().spare().value_or(UINT64_MAX);
   if (const auto& agent = events_.settings().agent; agent && !agent->dir.empty()) {
-    port::Files& files = ports_.source_files ? *ports_.source_files : ports_.files;
-    const commit::DiskReserve disk(ports_.loop, files, agent->dir, events_.settings().node.disk_reserve.value);
+    const commit::DiskReserve disk(ports_.loop, ports_.any_files(), agent->dir,
+                                   events_.settings().node.disk_reserve.value);
     room = std::min(room, disk.spare().value_or(UINT64_MAX));
   }
   std::vector<uint64_t> backlogs(lost.size());
