@@ -317,6 +317,18 @@ export type GatewayDetails = {
   routes: GatewayRoute[];
 };
 
+export type GatewayDevice = {
+  gateway: string;
+  name: string;
+  credential: string | null;
+  state: string;
+  since_at: string | null;
+  reason: string | null;
+  overdue: boolean;
+  pending: boolean;
+  trouble: string | null;
+};
+
 export type GatewayInvitation = {
   id: string;
   names: string;
