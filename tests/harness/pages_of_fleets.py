@@ -25,7 +25,7 @@ def fleet(site, *shops, allow="config,update,trust,diagnose,actions"):
     for name in shops:
         site[name].run(f"ssh admin@fra fleet invite {name} --address fra.example:3706 --allow {allow} | "
                        "posthouse config apply --no-confirm")
-        wait_for_output(fra, "posthouse fleet certificates", f"{name} valid")
+        wait_for_output(fra, "posthouse fleet certificates | tr -s ' '", f"{name} valid")
     return fra
 
 
@@ -117,7 +117,7 @@ def two_datacenters(reader, site):
     fra.run("posthouse fleet invite sin --fleet fleet-fra --datacenter sin.example:3706 --address fra.example:3706 | "
             "ssh admin@sin config apply --no-confirm")
     fra.run("echo shop-1,berlin,fra.example:3706, >> fleet-fra/gateways.csv; posthouse fleet sign fleet-fra | ssh admin@fra fleet apply")
-    wait_for_output(sin, "posthouse fleet status", "gateways")
+    wait_for_output(sin, "posthouse fleet status gateways", "shop-1")
     assert "sin manages the fleet now" in reader.do("takeover sin")
     reader.until("takeover fra")
     wait_for_output(fra, "posthouse fleet revoke shop-1 2>&1", "sin manages the fleet")

@@ -46,7 +46,7 @@ def test_each_end_has_its_reason(net):
             "keepalive_timeout": lambda client: client.closed(),
             "takenover": lambda _: Client(node.mqtt_port, 4).connect("takenover", clean=False),
             "discarded": lambda _: Client(node.mqtt_port, 4).connect("discarded"),
-            "kicked": lambda _: run("clients", "disconnect", "kicked"),
+            "kicked": lambda _: run("clients", "kick", "kicked"),
             "banned": lambda _: run("ban", "add", "client", "banned"),
             "malformed_packet": lambda client: client.send(b"\0\0"),
             "server_shutting_down": lambda _: node.stop()}
@@ -95,7 +95,7 @@ def test_only_those_who_may_read_sys_get_them_and_no_client_can_forge_one(net):
 def test_a_route_forwards_them_if_it_names_them_also_at_a_stop(net):
     far = net.receiver("far").start()
     routes = [{"name": "presence", "topics": [EVENTS], "to": ["far"]}, {"name": "all", "topics": ["#"], "to": ["far"]}]
-    edge = net.edge("gw", [far], listener=True, routes=routes).start()
+    edge = net.node("gw", listener=True, upstreams={"far": {"addresses": [far.link]}}, routes=routes).start()
     Client(edge.mqtt_port, 4).connect("pump").disconnect()
     stays = Client(edge.mqtt_port, 4).connect("valve")
     edge.restart()
@@ -104,7 +104,8 @@ def test_a_route_forwards_them_if_it_names_them_also_at_a_stop(net):
     events = [json.loads(line) for line in readers.lines(far.events_dir, "presence")]
     assert [one.get("reason") for one in events if one["clientid"] == "pump"] == [None, "normal"]
     assert [one.get("reason") for one in events if one["clientid"] == "valve"] == [None, "server_shutting_down"]
-    assert edge.route("all")["accepted"] == 0
+    net.wait_drained()
+    assert not readers.lines(far.events_dir, "all")
 
 
 def test_a_subscriber_at_one_node_gets_those_of_the_whole_cluster_once(make_cluster):

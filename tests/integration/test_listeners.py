@@ -106,7 +106,7 @@ def serves(net, node, host, kind):
                 mqtt_answers(WebSocketBytes(of) if kind == "ws" else of)
         return
     if kind == "api":
-        request(host, kind, "GET", "/ready")
+        request(host, kind, "GET", "/readyz")
         return
     if kind == "http":
         request(host, kind, "POST", "/events/in", mark)

@@ -18,7 +18,7 @@ PROXY = b"PROXY TCP4 203.0.113.7 192.0.2.1 51000 1883\r\n"
 CONNECT = wire.connect(4)
 POST = b"POST /events/in HTTP/1.1\r\nHost: gw\r\nContent-Length: 2\r\n\r\nx\n"
 REQUESTS = {"mqtt": CONNECT, "ws": UPGRADE + frame(CONNECT), "http": POST, "syslog": b"<13>x\n",
-            "api": b"GET /ready HTTP/1.1\r\nHost: localhost\r\n\r\n"}
+            "api": b"GET /readyz HTTP/1.1\r\nHost: localhost\r\n\r\n"}
 # Kind, whether it has TLS, and whether it has a PROXY header.
 LAYERS = [*itertools.product(["mqtt", "ws", "http", "syslog"], [False, True], [False, True]), ("api", True, False)]
 TLS_KINDS = [layers for layers in LAYERS if layers[1:] == (True, False)]

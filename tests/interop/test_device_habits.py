@@ -96,7 +96,7 @@ class Habits(unittest.TestCase):
         """ESP-IDF repeats them each second, with DUP. With ack = "far", they are unacknowledged until the receiver runs."""
         far = self.net.receiver("far")
         route = {"name": "far", "topics": ["t/#"], "to": ["far"], "ack": "far"}
-        node = self.net.edge("gw", [far], listener=True, routes=[route]).start()
+        node = self.net.node("gw", listener=True, upstreams={"far": {"addresses": [far.link]}}, routes=[route]).start()
         reader = self.client(node.mqtt_port, 4).connect("reader")
         reader.subscribe(["t/#", "local/#"])
         devices = {(v, qos): self.client(node.mqtt_port, v).connect(f"esp-{v}-{qos}") for v in (3, 4, 5) for qos in (1, 2)}

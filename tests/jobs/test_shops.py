@@ -289,6 +289,7 @@ class SecondWeek(Job):
         for shop in SHOPS:
             self.start_agent(shop)
         self.wait_done()
+        self.add_device("shop-2")
         self.check_traffic("first")
 
     def wait_for(self, read, expected):
