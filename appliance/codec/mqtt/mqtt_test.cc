@@ -146,7 +146,7 @@ TEST(MqttCodec, short_acks_are_decoded_like_other_acks_in_all_versions) {
         EXPECT_EQ(ack->reason, ReasonCode::success);
       }
     }
-  EXPECT_EQ(accepted, 4) << "one form of each packet type";
+  EXPECT_EQ(accepted, 8) << "each packet type, also with a padded length";
 }
 
 TEST(MqttCodec, publish_flags_are_checked) {

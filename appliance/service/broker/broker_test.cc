@@ -365,9 +365,10 @@ TEST_P(BrokerOnWorkers, silent_clients_are_closed) {
   rig.advance(1500ms);
   EXPECT_THAT(c.take(), ElementsAre("disconnect reason=keep_alive_timeout"));
   EXPECT_THAT(s.take(), ElementsAre("publish topic=t payload=dead"));
+  rig.advance(45s);
   EXPECT_FALSE(never.closed());
   rig.advance(10s);
-  EXPECT_TRUE(never.closed()) << "no CONNECT within 15 s";
+  EXPECT_TRUE(never.closed()) << "no CONNECT within 60 s";
 }
 
 TEST_P(BrokerOnWorkers, topic_aliases) {

@@ -637,7 +637,7 @@ TEST_P(Durable, ended_sessions_are_erased_many_at_a_time) {
 class FarTap final : public port::MessageTap {
  public:
   explicit FarTap(DurableRig& rig) : rig_(rig) {}
-  bool matches(std::string_view) const override { return true; }
+  bool matches(std::string_view topic) const override { return !topic.starts_with('$'); }  // as the filter # does
   void take(port::Message message, port::WriteBatch with, std::move_only_function<void(Result<>)> done) override {
     ++taken;
     rig_.loop().post([this, key = message.far_key, with = std::move(with), done = std::move(done)]() mutable {

@@ -740,7 +740,7 @@ TEST_F(Scram, another_order_of_packets_is_a_protocol_error) {
 TEST_F(Scram, a_client_that_stops_half_way_is_closed_in_time) {
   open();
   EXPECT_THAT(login(kConnect), StartsWith("auth"));
-  rig->advance(20s);
+  rig->advance(65s);
   EXPECT_TRUE(last->closed());
   EXPECT_EQ(stats().connections, 0U);
 }
