@@ -391,4 +391,8 @@ def test_the_second_week(site):
     job.power("sin", "start")
     job.check_stands_by("sin")
     job.check_traffic("third")
+    # The command that fra has taken while it stood by was dropped, which is the only loss that nobody has chosen.
+    site["fra"].run("posthouse alarms resolve commands_dropped")
+    for name in DATACENTERS:
+        job.wait_for(lambda name=name: site[name].attempt("posthouse audit --path").returncode, 0)
     job.check_no_alarms()

@@ -95,12 +95,14 @@ void Outbox::bound_untraced() {
 Hop Outbox::make_hop(const Flow& flow, const TargetTotals& totals) const {
   const FlowRecord* const record = parts_.records.find(flow);
   const Exit exit = record ? *record->exit(history().number) : Exit();
+  // A link discards events only for a lost datacenter, before they leave. Its receiver must not expect them.
+  const uint64_t discarded = totals.drops.size() > kOwnPolicies ? totals.drops[kOwnPolicies] : 0;
   Hop hop{.node = std::string(parts_.books.self()),
           .name = parts_.node_name,
           .upstream = history().number,
           .receivers = history().receivers(),
           .receivers_ms = history().changed_ms,
-          .sent = totals.sent,
+          .sent = excess(totals.sent, discarded),
           .queued = totals.queued,
           .drops = totals.drops,
           .bounds = exit.bounds,
