@@ -158,12 +158,16 @@ void ListenAddress::update() {
 
 /// Closes the sockets at other addresses; their connections stay.
 ListenAddress::Outcome ListenAddress::open_sockets(const Addresses& addresses, bool late, bool asks_siblings) {
-  std::erase_if(sockets_, [&](const auto& socket) { return std::ranges::count(addresses, socket.first) == 0; });
+  std::erase_if(sockets_, [&](const auto& socket) {
+    return std::ranges::count(addresses, socket.first) == 0 || (late && yields(socket.first));
+  });
   Outcome out;
   for (const asio::ip::address& address : addresses) {
     if (!sockets_.contains(address)) {
       Opening opening{{address, at_.port}, late, std::nullopt};
-      if (asks_siblings)
+      if (late && yields(address))
+        opening.held = false;
+      else if (asks_siblings)
         opening.held = any_sibling([&](const ListenAddress& other) { return other.sockets_.contains(address); });
       auto socket = open_(opening);
       if (!socket && !means_absent(socket.error()) && !out.obstacle)
@@ -183,6 +187,16 @@ bool ListenAddress::any_sibling(const std::function<bool(const ListenAddress&)>&
   return std::ranges::any_of(registry().all, [&](const ListenAddress* other) {
     return other != this && other->at_ == at_ && other->transport_ == transport_ && test(*other);
   });
+}
+
+/// A reload adds a listener at a number that another one has by its name. The new one must be able to join, because it
+/// may replace the old one. If both stay, the kernel would give each client the rules of either. So the name gives the
+/// address up, and raises its alarm; of two names, the later one in the alphabet. Requires the mutex.
+bool ListenAddress::yields(const asio::ip::address& address) const {
+  return name_ && std::ranges::any_of(registry().all, [&](const ListenAddress* other) {
+           return other->at_.port == at_.port && other->transport_ == transport_ && other->sockets_.contains(address) &&
+                  (!other->name_ || other->at_.host < at_.host);
+         });
 }
 
 /// Sets the fault, and logs a change once for all workers. Requires the mutex.

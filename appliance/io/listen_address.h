@@ -76,6 +76,7 @@ class ListenAddress {
   Result<Addresses> wanted() const;
   Outcome open_sockets(const Addresses& addresses, bool late, bool asks_siblings);
   bool any_sibling(const std::function<bool(const ListenAddress&)>& test) const;
+  bool yields(const boost::asio::ip::address& address) const;
   void note(const Result<Addresses>& addresses, const Outcome& outcome);
   void update();
 

@@ -233,6 +233,27 @@ def test_localhost_is_both_addresses_whatever_the_hosts_file_says(net, machine, 
     assert not waiting(node)
 
 
+def test_a_name_leaves_its_address_to_a_listener_that_has_the_number(net, machine):
+    machine.add(V4)
+    machine.name(V4)
+    strict = {"name": "strict", "bind": endpoint(V4, "mqtt"), "tls": False, "allow_anonymous": False}
+    node = machine.node(NAME).start()
+    node.tables["listener"].append(strict)
+    assert reload(node) is None
+    wait_until(lambda: "in_use" in waiting(node).get(endpoint(NAME, "mqtt"), ""), 30, lambda: waiting(node))
+
+    @eventually
+    def _():
+        for _ in range(30):  # the kernel chooses a socket for each
+            with socket.create_connection((V4, PORTS["mqtt"]), patience(30)) as of:
+                of.sendall(wire.connect(4, f"c{next(numbers)}"))
+                assert read(of, 4) != wire.connack()
+    node.tables["listener"].remove(strict)
+    assert reload(node) is None
+    wait_resumed(node)
+    serves(net, node, V4, "mqtt")
+
+
 def test_the_first_configuration_serves_both_addresses(net, machine):
     first = tomllib.loads((pathlib.Path(__file__).parents[2] / "config/default.toml").read_text())
     node = net.node("gw", listener=first["listener"]).start()
