@@ -24,7 +24,10 @@ port::Transmission tcp_transmission(int descriptor) {
   const tcp_info info = info_of(descriptor);
   return {.acked = info.tcpi_bytes_acked,
           .pending = info.tcpi_unacked > 0 || info.tcpi_notsent_bytes > 0,
-          .repeats = std::max(info.tcpi_retransmits, info.tcpi_probes)};
+          .repeats = std::max(info.tcpi_retransmits, info.tcpi_probes),
+          .quiet = info.tcpi_bytes_received > 0
+                       ? std::optional<Duration>(std::chrono::milliseconds(info.tcpi_last_data_recv))
+                       : std::nullopt};
 }
 
 Duration tcp_silence(int descriptor) {

@@ -87,11 +87,12 @@ struct Consumed {
   size_t wanted = 0;  // minimum number of bytes, including the rest, for the next call; 0: any
 };
 
-/// State of the output that the kernel has taken.
+/// State of the output that the kernel has taken, and of its input.
 struct Transmission {
-  uint64_t acked = 0;    // see Connection::bytes_acked()
-  bool pending = false;  // the peer's kernel has not acknowledged all of it
-  unsigned repeats = 0;  // retransmissions or probes in a row without an answer
+  uint64_t acked = 0;               // see Connection::bytes_acked()
+  bool pending = false;             // the peer's kernel has not acknowledged all of it
+  unsigned repeats = 0;             // retransmissions or probes in a row without an answer
+  std::optional<Duration> quiet{};  // since the peer's last bytes, also those of an incomplete frame; nullopt: unknown
 };
 
 class Connection;

@@ -610,6 +610,11 @@ void Channel::tick(Instant now) {
     last_input_ = now;
     return;
   }
+  // A photo takes minutes on a slow link, and its sender cannot ping within a packet. Each repetition would fail alike.
+  if (const auto quiet = state_ == State::open ? host_.quiet_time() : std::nullopt) {
+    last_input_ = std::max(last_input_, now - *quiet);
+    if (now < deadline()) return;
+  }
   host_.on_timeout();
   if (state_ == State::open) {
     counters_.keep_alive_timeouts.add();

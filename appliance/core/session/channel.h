@@ -78,6 +78,8 @@ class ChannelHost : public Output {
   virtual void on_bad_packet(const BadPacket& /*packet*/) {}
   /// Is called before the connection is closed at Channel::deadline().
   virtual void on_timeout() {}
+  /// Returns the time since the last bytes, which may be those of an incomplete packet; nullopt: unknown.
+  virtual std::optional<Duration> quiet_time() const { return std::nullopt; }
   /// The last call about the session: detach it. Made once for each accept(), never without.
   virtual void on_end(const ChannelEnd& end) = 0;
   /// Between packets: true, and others have waited long enough. Nothing is taken any more until

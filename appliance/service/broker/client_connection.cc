@@ -125,6 +125,11 @@ void ClientConnection::on_timeout() {
   report(channel_.opening() ? Cause::login_timeout : Cause::connect_timeout);
 }
 
+/// With TLS, the socket may not have had a whole record yet, so only the kernel knows that bytes arrive.
+std::optional<Duration> ClientConnection::quiet_time() const {
+  return socket_->transmission().quiet;
+}
+
 // --- the socket and the channel
 
 void ClientConnection::on_close(port::Connection&, const Error& why) {

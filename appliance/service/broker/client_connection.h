@@ -114,6 +114,7 @@ class ClientConnection final : public port::ConnectionHandler, public session::C
   bool delays_pubcomp(uint16_t packet_id, mqtt::ReasonCode reason) override;
   void on_bad_packet(const session::BadPacket& packet) override;
   void on_timeout() override;
+  std::optional<Duration> quiet_time() const override;
   void on_end(const session::ChannelEnd& end) override;
   bool time_slice_expired() override;
   void pause_reading(bool paused) override { socket_->pause_reading(paused); }
