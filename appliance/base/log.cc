@@ -8,6 +8,7 @@
 #include <map>
 #include <memory>
 #include <mutex>
+#include <set>
 
 #include <algorithm>
 #include <deque>
@@ -18,7 +19,8 @@
 namespace ph {
 namespace {
 
-constexpr int kLogBurst = 20;  // lines per event name and second
+constexpr int kLogBurst = 20;     // lines per event name and second
+constexpr size_t kLogHosts = 50;  // whose first line of a second passes beyond that
 constexpr const char* kTimePattern = "%Y-%m-%dT%H:%M:%S.%e%z %v";
 
 std::atomic<bool> for_journald{false};
@@ -95,10 +97,18 @@ struct Budget {
   int64_t second = 0;
   int used = 0;
   int suppressed = 0;
+  std::set<std::string, std::less<>> hosts{};  // that have a line in this second
 };
 
+/// Returns the field "peer" without its port; empty without that field.
+std::string_view host_in(LogFields fields) {
+  const auto* const peer = std::ranges::find(fields, "peer", &LogField::key);
+  return peer == fields.end() ? "" : std::string_view(peer->value).substr(0, peer->value.rfind(':'));
+}
+
 /// Returns true if this event may be written now. Sets `suppressed` to the number of lines suppressed before it.
-bool admit(std::string_view event, int& suppressed) {
+/// One device in a loop of failed handshakes would hide all others, so the first line of each host passes.
+bool admit(std::string_view event, std::string_view host, int& suppressed) {
   static std::mutex mutex;
   static std::map<std::string, Budget, std::less<>> budgets;
   auto second =
@@ -110,8 +120,10 @@ bool admit(std::string_view event, int& suppressed) {
   if (b.second != second) {
     b.second = second;
     b.used = 0;
+    b.hosts.clear();
   }
-  if (b.used >= kLogBurst) {
+  const bool first_of_host = !host.empty() && b.hosts.size() < kLogHosts && b.hosts.emplace(host).second;
+  if (b.used >= kLogBurst && !first_of_host) {
     ++b.suppressed;
     return false;
   }
@@ -160,7 +172,7 @@ void emit(LogLevel level, std::string_view head, std::string_view event, std::sp
 
 void write_line(LogLevel level, std::string_view head, std::string_view event, LogFields fields) {
   int suppressed = 0;
-  if (log_enabled(level) && admit(event, suppressed)) emit(level, head, event, fields, suppressed);
+  if (log_enabled(level) && admit(event, host_in(fields), suppressed)) emit(level, head, event, fields, suppressed);
 }
 
 }  // namespace

@@ -104,8 +104,9 @@ class Acceptor final : public std::enable_shared_from_this<Acceptor> {
         state_->options.live->fetch_sub(1, std::memory_order_relaxed);
         ::close(descriptor);
         loop_.counters.refused_full.add();
-        log_warn("connection_refused_full",
-                 {{"listener", local().to_string()}, {"connections_max", state_->options.connections_max}});
+        log_warn("connection_refused_full", {{"listener", local().to_string()},
+                                             {"peer", peer.address},
+                                             {"connections_max", state_->options.connections_max}});
         continue;
       }
       std::make_shared<Socket>(loop_)->accepted(descriptor, std::move(peer), state_);

@@ -76,7 +76,6 @@ struct LoopState {
   std::unique_ptr<Resolver> resolver;
   LoopCounters counters;
   PeerBudget peers;
-  Instant refusal_logged_at{};  // of a peer over its budget
   Random random;
 
   // The mailbox.

@@ -8,6 +8,7 @@
 #include <cerrno>
 #include <cstring>
 
+#include "base/ascii.h"
 #include "base/log.h"
 #include "codec/proxy/header.h"
 #include "io/clock.h"
@@ -91,11 +92,7 @@ void Socket::make_room() {
 }
 
 void Socket::over_budget(Counter& counter, std::string_view why) {
-  constexpr Duration kLogAgain = 10s;
   counter.add();
-  const Instant now = steady_now();
-  if (now - loop_.refusal_logged_at < kLogAgain) return;
-  loop_.refusal_logged_at = now;
   log_warn("peer_over_budget", {{"peer", peer_.address}, {"reason", why}});
 }
 
@@ -172,6 +169,8 @@ void Socket::upgrade_input(ByteView fresh) {
   const size_t before = tail_.size();
   const size_t room = std::min(kUpgradeHeadMax - before, fresh.size());
   tail_.append(fresh.substr(0, room));
+  if (const char first = tail_.empty() ? '\n' : tail_[0]; !is_letter(first) && first != '\r' && first != '\n')
+    return refuse(refuse_upgrade(400, "the first bytes are no HTTP request; is it MQTT or TLS?"));
   const size_t end = end_of_head(tail_, before < 2 ? 0 : before - 2);
   if (end == tail_.npos) {
     if (tail_.size() >= kUpgradeHeadMax) refuse(refuse_upgrade(431, "the request is too long"));

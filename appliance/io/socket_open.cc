@@ -306,6 +306,7 @@ void Socket::deadline_passed() {
       try_local();
       break;
     case Phase::announcing:
+      log_info("proxy_header_refused", {{"peer", peer_.address}, {"reason", "it took too long"}});
       finish(Error{port::net_errors::proxy, peer_.address + ": the PROXY header took too long", 0});
       break;
     case Phase::waiting:
@@ -317,10 +318,11 @@ void Socket::deadline_passed() {
         set_deadline(loop_.handshake_timeout);  // handshake_computed() counts anew
         break;
       }
-      log_failed_handshake("it took too long");
+      log_failed_handshake(std::exchange(has_input_, true) ? "it took too long" : "the peer has sent nothing");
       finish(Error{port::net_errors::tls, peer_.address + ": the TLS handshake took too long", ETIMEDOUT});
       break;
     case Phase::upgrading:
+      log_info("websocket_refused", {{"peer", peer_.address}, {"reason", "the upgrade took too long"}});
       finish(Error{port::net_errors::websocket, peer_.address + ": the WebSocket upgrade took too long", 0});
       break;
     case Phase::open:

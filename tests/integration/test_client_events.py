@@ -37,6 +37,7 @@ def test_the_messages_have_the_fields_of_emqx(net, v):
 
 
 def test_each_end_has_its_reason(net):
+    """A stop disconnects the watcher too, so the test of a route has that reason."""
     node = net.node("gw", listener=True, broker={"workers": 2}).start()
     watcher = watch(node, "$SYS/brokers/gw/clients/+/disconnected")
 
@@ -48,15 +49,13 @@ def test_each_end_has_its_reason(net):
             "discarded": lambda _: Client(node.mqtt_port, 4).connect("discarded"),
             "kicked": lambda _: run("clients", "kick", "kicked"),
             "banned": lambda _: run("ban", "add", "client", "banned"),
-            "malformed_packet": lambda client: client.send(b"\0\0"),
-            "server_shutting_down": lambda _: node.stop()}
+            "malformed_packet": lambda client: client.send(b"\0\0")}
     kept = []
     for reason, end in ends.items():
         client = Client(node.mqtt_port, 4).connect(reason, clean=False, keep_alive=int(reason == "keepalive_timeout"))
         kept += [client, end(client)]
-        while (left := json.loads(watcher.message().payload))["clientid"] != reason:
-            assert left["reason"] == "server_shutting_down"
-        assert (left["reason"], left["username"]) == (reason, "undefined")
+        left = json.loads(watcher.message().payload)
+        assert (left["clientid"], left["reason"], left["username"]) == (reason, reason, "undefined")
 
 
 def test_takeovers_keep_the_order_over_all_workers(net):

@@ -98,6 +98,34 @@ def test_a_device_may_pause_at_each_step_of_its_opening(net, full):
     wait_until(lambda: len(readers.lines_so_far(node.events_dir, "syslog")) == syslog, 30)
 
 
+def test_a_packet_may_take_longer_than_the_keep_alive(net):
+    tls = Pki(net, "pki").issue("gw")
+    node, photo = gateway(net, tls), wire.publish(4, "photo", b"x" * 16_000, qos=1)
+    devices = [open_tcp(node.ports["mqtt", secure, False]) for secure in (False, True)]
+    devices[1] = client_context(tls["ca"]).wrap_socket(devices[1], server_hostname="127.0.0.1")
+    for of in devices:
+        of.sendall(wire.connect(4, keep_alive=4))
+        assert read(of, 4) == wire.connack()
+    for begin in range(0, len(photo), 500):  # 10 s
+        time.sleep(0.3)
+        for of in devices:
+            of.sendall(photo[begin:begin + 500])
+    for of in devices:
+        with of:
+            assert read(of, 4) == wire.ack(wire.PUBACK, 1)
+
+
+def test_a_refusal_before_the_login_names_each_address(net):
+    node = gateway(net, Pki(net, "pki").issue("gw"))
+    for event, layers in ("websocket_refused", ("ws", False, False)), ("tls_handshake_failed", ("mqtt", True, False)):
+        for source in ["127.0.0.2"] * 50 + ["127.0.0.3"]:
+            with socket.create_connection(("127.0.0.1", node.ports[layers]), patience(30), (source, 0)) as of:
+                of.sendall(CONNECT)
+                with contextlib.suppress(ConnectionResetError):
+                    of.recv(1)
+        node.wait_log(f"{event} .*peer=127.0.0.3:")
+
+
 def test_the_habits_of_simple_clients_are_accepted(net):
     node = gateway(net, Pki(net, "pki").issue("gw"))
     cookies = b"".join(b"Cookie: " + b"x" * 7000 + b"\r\n" for _ in range(4))
