@@ -12,7 +12,7 @@ import time
 
 import pytest
 
-from harness import namespaces
+from harness import namespaces, wire
 from harness.bad_paths import FIRST, SECOND, SERVERS, Path, portal
 from harness.forms import FULL, cases
 from harness.net import Net
@@ -86,6 +86,16 @@ def first_address_hangs(path):
     dead_first_address(path, lambda _: None)
 
 
+def first_broker_acknowledges_nothing(path):
+    """It accepts the connection, and answers pings."""
+    def serve(connection):
+        answer = wire.connack() if connection.recv(4096)[8] < 5 else wire.packet(wire.CONNACK, 0, bytes(3))
+        connection.sendall(answer)
+        while connection.recv(1 << 16):
+            connection.sendall(wire.pingresp())
+    dead_first_address(path, serve)
+
+
 def first_address_is_a_portal(path):
     dead_first_address(path, portal)
 
@@ -153,7 +163,8 @@ PATHS = {one.__name__: one for one in (
     small_mtu, least_mtu, mtu_shrinks_under_an_old_connection, first_address_closes, first_address_hangs,
     first_address_is_a_portal, captive_portal, long_captive_portal, redirecting_portal, peer_vanishes, peer_moves,
     nat_forgets, reset_without_dns)}
-CELLS = list(itertools.product(SERVERS, PATHS))
+CELLS = [*itertools.product(SERVERS, PATHS), ("mqtt", "first_broker_acknowledges_nothing")]
+PATHS["first_broker_acknowledges_nothing"] = first_broker_acknowledges_nothing
 # S3 waits 30 s for each batch, and librdkafka as long for each timeout.
 SHORT = [*itertools.product(("link", "mqtt", "http", "syslog", "lsd"),
                             ("small_mtu", "first_address_closes", "reset_without_dns")),

@@ -178,8 +178,11 @@ void MqttUpstream::on_open(port::Connection&) {
 port::Consumed MqttUpstream::on_data(port::Connection& connection, ByteView bytes) {
   if (&connection != connection_.get()) return {bytes.size(), 0};
   const bool was_ready = client_.state() == bridge::Client::State::ready;
+  const size_t waiting = client_.outbox().messages();
   const auto [taken, wanted] = client_.receive(bytes, loop_.now());
-  if (was_ready && taken > 0 && client_.state() == bridge::Client::State::ready) connection.delivered();
+  // A broker that answers pings, but acknowledges no message, proves nothing.
+  const bool progress = waiting == 0 ? taken > 0 : client_.outbox().messages() < waiting;
+  if (was_ready && progress && client_.state() == bridge::Client::State::ready) connection.delivered();
   // A broker closes the connection behind its refusal. If on_close() came first, the reason and its back-off were lost.
   if (client_.state() == bridge::Client::State::idle)
     for (bridge::Effect& effect : client_.take_effects()) apply(effect);
