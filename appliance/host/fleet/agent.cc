@@ -136,6 +136,8 @@ Result<> FleetAgent::step() {
   if (state_.phase == Phase::applying) return state_.staged.empty() ? recover() : judge_version();
   if (config_.settings.fleet.allow.empty()) return {};
   if (state_.plan.name != config_.settings.node.name) state_ = {};  // the disk is a copy of another gateway's
+  // A new invitation has replaced the plan's configuration. As an edit, it would keep the shop without its listeners.
+  if (config_.is_invitation() && is_edited()) state_ = {.removed = std::move(state_.removed)};
   if (state_.phase == Phase::soaking && state_.trial_failure.empty()) PH_TRY(soak());
   if (state_.phase == Phase::soaking && !state_.trial_failure.empty()) return end_trial();
   const fleet::Progress own{
