@@ -93,9 +93,10 @@ void CommandOutlet::start(uint64_t id, Channel& channel) {
     const std::vector<uint64_t>& last = channel.open.last_broker;
     const std::vector<uint64_t> own = switch_.broker_hashes();
     channel.other_broker = !last.empty() && std::ranges::find_first_of(last, own) == last.end();
-    // After a takeover, the former manager cannot have had the commands that were published here.
+    // The former manager cannot have had the commands since the takeover. Earlier ones were published while this node
+    // stood by or was lost, and the operator has been told to repeat those.
     if (const std::optional<Instant>& since = switch_.takeover().manages_since)
-      request.unserved_ms = std::max(request.unserved_ms, static_cast<uint64_t>((switch_.loop().now() - *since) / 1ms));
+      request.unserved_ms = static_cast<uint64_t>((switch_.loop().now() - *since) / 1ms);
     channel.session = switch_.options().broker->open(
         {std::move(request), decision.expiry, connection_.peer().address, channel.other_broker},
         std::bind_front(&CommandOutlet::from_broker, this, id));
