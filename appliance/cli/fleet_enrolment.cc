@@ -89,8 +89,9 @@ int invite_datacenter(const EnrolmentOptions& o) {
     fmt::print(stderr, "warning: {}; add an [[upstream]] for {} to your templates, and name it in their routes\n",
                added.error().detail, o.datacenter);
   else if (!o.json)
-    fmt::print(piped ? stderr : stdout, "{}/gateway.toml has the upstream {}. Sign and apply the plans when {} runs.\n",
-               o.fleet, o.name, o.name);
+    fmt::print(piped ? stderr : stdout,
+               "{}/gateway.toml has an upstream to {}. Sign and apply the plans when {} runs.\n", o.fleet, o.name,
+               o.name);
   if (o.json) print_json(admin::json_text(boost::json::object{{"directory", o.directory}, {"changed", true}}));
   return kDone;
 }

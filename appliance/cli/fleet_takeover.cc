@@ -64,7 +64,7 @@ std::vector<std::string> consequences(const fleet::Takeover& takeover, const boo
       fmt::format("It has {} and {}; its copy of the former manager's state {}.",
                   counted(number_field(before, "gateways"), "enrolled gateway"),
                   counted(number_field(before, "revoked_keys"), "revoked key"),
-                  copied.empty() ? "was never complete" : "is from " + copied),
+                  copied.empty() ? "is missing, so it has only its own" : "is from " + copied),
       "Lost with the former manager: its waiting and retained commands, later changes, unused invitations, results of "
       "diagnostics, and uploaded updates.",
       takeover.drop_queued
@@ -83,9 +83,10 @@ std::vector<std::string> consequences(const fleet::Takeover& takeover, const boo
 int print_promotion(const TakeoverOptions& o, const std::string& headline, boost::json::object state,
                     const std::vector<std::string>& notes) {
   state["notes"] = boost::json::value_from(notes);
-  std::string text = headline;
-  for (const std::string& note : notes) text += "\n" + printable(note);
-  return print_done(o, admin::json_text(state), text);
+  print_done(o, admin::json_text(state), headline);
+  if (!o.json)
+    for (const std::string& note : notes) fmt::print("{}\n", printable(note));
+  return kDone;
 }
 
 /// The settings change first, because the node verifies the takeover with the keys that they bring. If the command ends

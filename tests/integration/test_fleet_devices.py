@@ -117,11 +117,16 @@ def test_an_import_leaves_no_secret_in_the_datacenter_and_reaches_a_replaced_gat
     hashed = (tmp_path / "users").read_text().strip().split(":")[1]
     table = ("Gateway;Name;Credential;Password;Password hash\nshop-1;press;;;\nshop-1;till;;of the till;\n"
              f"shop-1;scale;;;{hashed}\n" + "".join(f"shop-1;tag-{number};password;;\n" for number in range(1200)))
-    for wrong, text in (("Password;", "Pasword;"), "pasword"), (("shop-1;till", "shop-9;till"), "shop-9"), (("till;", "press;"), "twice"):
+    for wrong, text in (("Password;", "Pasword;"), "pasword"), (("shop-1;till", "shop-9;till"), "shop-9"), (("till;", "press;"), "twice"), \
+            (("press;;", "press;Key;"), "Key"):
         refused = devices.sign("import", text=table.replace(*wrong, 1))
         assert refused.returncode == 2 and text in refused.stderr and not devices.folder.exists(), refused
     assert devices.apply("import", text=table)["added"] == 1203
     assert devices.apply("import", text=table)["unchanged"] == 1203
+    assert devices.apply("import", text="gateway,name,offline_after\nshop-1,till,5m\n")["added"] == 1  # it keeps its password
+    (tmp_path / "ansi.csv").write_bytes("gateway;name;password\r\nshop-1;oven;grün\r\n".encode("cp1252"))
+    assert "UTF-8" in devices.sign("import", tmp_path / "ansi.csv").stderr
+    assert "no gateway shop-11" in run(manager, "fleet", "devices", "list", "shop-11").stderr
     devices.revoke("shop-1", "tag-7")
     devices.settle()
     assert len(devices.rows()) == 1203

@@ -106,7 +106,8 @@ std::vector<TemplateFile> template_files(const Value& tree, Diagnostics& out) {
     const auto use = std::ranges::find(*named, string.place, &NamedFile::place);
     if (use == named->end())
       return out.error(string.place, "`" + key + "` names no file",
-                       R"(for a secret, write { file = "${files}/NAME" })");
+                       key.ends_with(".file") ? "this key takes no file; keep users in broker.authn.password_file"
+                                              : R"(for a secret, write { file = "${files}/NAME" })");
     const std::string name = string.text.starts_with(kFilesMark) ? string.text.substr(kFilesMark.size()) : "";
     if (!stays_below(name))
       return out.error(string.place, in_quotes(string.text) + " is no file below the directory `files`",

@@ -10,11 +10,13 @@
 #include <filesystem>
 #include <map>
 
+#include "base/ascii.h"
 #include "base/counted.h"
 #include "base/csv.h"
 #include "base/mask.h"
 #include "base/name.h"
 #include "base/printable.h"
+#include "base/utf8.h"
 #include "core/fleet/value_table.h"
 #include "core/security/device_login.h"
 #include "core/security/rows.h"
@@ -52,11 +54,13 @@ Result<WantedDevice> wanted_device(const csv::Cells& columns, const csv::Cells& 
   };
   WantedDevice out{
       .gateway = cell("gateway"), .name = cell("name"), .password = cell("password"), .hash = cell("password_hash")};
-  const std::string credential = cell("credential");
+  const std::string credential = ascii_lower(cell("credential"));
   const bool given = !out.password.empty() || !out.hash.empty();
-  out.has_password = given || credential == "password";
-  if (!credential.empty() && credential != (out.has_password ? "password" : "certificate"))
-    return fail(kBadDevices, R"(credential is "password", or "certificate" without a password)");
+  if (!credential.empty() && credential != "password" && credential != "certificate")
+    return fail(kBadDevices, "the credential must be password or certificate, not " + printable(cell("credential")));
+  if (given && credential == "certificate") return fail(kBadDevices, "a device with a certificate has no password");
+  if (given || !credential.empty()) out.has_password = given || credential == "password";
+  if (!is_utf8(out.password)) return fail(kBadDevices, "the password is not UTF-8; save the table as CSV UTF-8");
   if (!out.hash.empty()) {
     if (!out.password.empty()) return fail(kBadDevices, "the device has both password and password_hash");
     PH_ASSIGN(const security::PasswordHash hash, security::parse_password_hash(out.hash));
@@ -182,7 +186,7 @@ class DeviceSigner {
   }
 
   bool has_credential(const KeptDevice& device, const WantedDevice& wanted) const {
-    if (device.secret.empty() || device.hash().empty() == wanted.has_password) return false;
+    if (device.secret.empty()) return false;
     if (!wanted.hash.empty()) return device.hash() == wanted.hash;
     if (wanted.password.empty()) return !options_.replace;
     const auto hash = security::parse_password_hash(device.hash());
@@ -191,14 +195,15 @@ class DeviceSigner {
 
   /// A password that the operator supplies keeps its secret also with `replace`, so a revoked one stays revoked.
   Result<> provide(const WantedDevice& wanted, KeptDevice& device) {
-    if (has_credential(device, wanted)) return {};
+    const bool had_password = !device.hash().empty(), has_password = wanted.has_password.value_or(had_password);
+    if (has_password == had_password && has_credential(device, wanted)) return {};
     if (!device.secret.empty() && !options_.replace)
       return fail(kBadDevices, wanted.gateway + "/" + wanted.name + " has another credential; --replace replaces it");
     const std::string file = file_of(wanted.gateway, wanted.name);
     if (!device.secret.empty())
       for (const char* ending : {".crt", ".key", ".password"}) files_[file + ending] = {};
     device.secret = to_hex(crypto_.random(fleet::kDeviceTokenSize / 2));
-    if (wanted.has_password) {
+    if (has_password) {
       device.secret += wanted.hash.empty() ? hash_of(wanted.password, file) : wanted.hash;
       return {};
     }

@@ -19,8 +19,8 @@ namespace ph::host {
 struct WantedDevice {
   std::string gateway;
   std::string name;
-  bool has_password = false;
-  std::string password{};  // if both are empty, it is generated
+  std::optional<bool> has_password{};  // nullopt: as before, or a certificate
+  std::string password{};              // if both are empty, it is generated
   std::string hash{};
   std::optional<uint32_t> offline_seconds{};  // nullopt: as before, or an hour
 };

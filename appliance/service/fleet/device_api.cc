@@ -61,6 +61,20 @@ void refuse_device_change(const http::ExchangePtr& exchange, const Error& error)
   admin::respond_to_change(exchange, 200, {})(std::unexpected(error));
 }
 
+/// Without `unlisted`, a typing error must not look like a success.
+std::vector<std::string> gateways_of_device(const DeviceDesk& desk, const std::string& mask, const std::string& name,
+                                            bool unlisted) {
+  const table::TableStore& tables = desk.parts().tables;
+  std::set<std::string> out;
+  for (const std::string& gateway : gateways_with_devices(desk, mask))
+    if (unlisted || desk.book().log(gateway).devices.contains(name) || tables.find(seen_device_key(gateway, name)))
+      out.insert(gateway);
+  for (const ByteView prefix : {kEnrolmentPrefix, kPlanPrefix})
+    for (const auto& [key, row] : unlisted ? tables.scan(prefix) : table::RowRange{})
+      if (mask_matches(mask, ByteView(key).substr(prefix.size()))) out.insert(key.substr(prefix.size()));
+  return {out.begin(), out.end()};
+}
+
 // --- the list
 
 bool is_in_state(const ListedDevice& device, const std::string* state) {
@@ -75,6 +89,8 @@ void list_devices(const http::ExchangePtr& exchange, const DeviceApi& api, admin
   if (state && *state != "pending" && *state != "overdue" && std::ranges::count(kDeviceStateNames, *state) == 0)
     return admin::refuse_request(exchange, "state is one of: online, offline, unknown, revoked, overdue, pending");
   if (gateways && gateways->size() > 128) return admin::refuse_request(exchange, "gateway is too long");
+  if (gateways && is_name(*gateways) && gateways_of_device(api.desk, *gateways, {}, true).empty())
+    return exchange->respond(404, admin::error_json("NOT_FOUND", "the fleet has no gateway " + *gateways));
   auto page = admin::read_page(query, kDevicePageMax);
   if (!page) return admin::refuse_request(exchange, std::string(page.error()));
   ends.recall(query, *page);
@@ -130,20 +146,6 @@ void add_devices(const http::ExchangePtr& exchange, const DeviceApi& api) {
       exchange->respond(200, row_text(kAddedDeviceColumns, *sum));
     });
   });
-}
-
-/// Without `unlisted`, a typing error must not look like a success.
-std::vector<std::string> gateways_of_device(const DeviceDesk& desk, const std::string& mask, const std::string& name,
-                                            bool unlisted) {
-  const table::TableStore& tables = desk.parts().tables;
-  std::set<std::string> out;
-  for (const std::string& gateway : gateways_with_devices(desk, mask))
-    if (unlisted || desk.book().log(gateway).devices.contains(name) || tables.find(seen_device_key(gateway, name)))
-      out.insert(gateway);
-  for (const ByteView prefix : {kEnrolmentPrefix, kPlanPrefix})
-    for (const auto& [key, row] : unlisted ? tables.scan(prefix) : table::RowRange{})
-      if (mask_matches(mask, ByteView(key).substr(prefix.size()))) out.insert(key.substr(prefix.size()));
-  return {out.begin(), out.end()};
 }
 
 void revoke_device(const http::ExchangePtr& exchange, const DeviceApi& api) {
