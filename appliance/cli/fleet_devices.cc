@@ -87,7 +87,8 @@ int apply_devices(const DeviceVerbOptions& o) {
       ask_node(o, {.method = "POST", .target = fleet::kDevicesPath, .body = std::move(*text)}, code, kDevicesAnswerMax);
   if (!document) return code;
   const boost::json::object answer = parse_object_or_empty(*document);
-  print_device_names(answer, "revoked_names", "stays revoked; it needs a new credential, from --replace");
+  print_device_names(answer, "revoked_names",
+                     "stays revoked; it needs --replace, and a credential that it has not had");
   print_device_names(answer, "conflicting_names", "keeps another credential; --replace replaces it");
   code = print_done(o, *document,
                     fmt::format("{} added, {} unchanged", counted(number_field(answer, "added"), "device"),
@@ -134,8 +135,10 @@ void add_signing_device_verbs(CLI::App& devices, const std::shared_ptr<DeviceVer
                      "time after which an offline device is overdue, or never; default: 1h");
     verb->add_option("--authority", o->sign.authority, "directory of the authority; default: authority in DIR");
   }
-  add_verb("sign", "sign the devices in DIR again, for a replaced gateway or a new plan key", sign_devices_again)
-      ->add_option("GATEWAY", o->gateway, "a name, or a pattern; default: all");
+  CLI::App* sign =
+      add_verb("sign", "sign the devices in DIR again, for a replaced gateway or a new plan key", sign_devices_again);
+  sign->add_option("GATEWAY", o->gateway, "a name, or a pattern; default: all");
+  sign->add_flag("--replace", o->sign.replace, "also those that replace a credential of which the manager knows");
 }
 
 }  // namespace

@@ -31,6 +31,9 @@ Fleet::Fleet(const node::Assembly& assembly, const node::Ports& ports, const Tls
           [this] {
             registry_.configure(takeover_.list_options());
             member_.configure();
+            devices_.configure();  // its open request is at the former manager
+            // The new manager no longer reports to this node, so its row would stay `away`.
+            if (const auto& news = takeover_.succession().takeover()) registry_.forget(news->manager, loop_.now());
           }),
       parts_{assembly, ports, tls, trust, {jobs_, loop_}, revocations_, requests_, takeover_},
       host_(parts_),
@@ -40,7 +43,7 @@ Fleet::Fleet(const node::Assembly& assembly, const node::Ports& ports, const Tls
       passed_on_(
           host_, member_, parts_.jobs, [this] { return parts_.update_files(); }, requests_),
       devices_(parts_, host_, manager_.enrolments(),
-               [this]() -> const settings::Fleet& { return parts_.in_use().fleet; }),
+               [this]() -> const settings::Fleet& { return takeover_.succession().options(); }),
       states_(assembly.storage().id(), registry_, loop_, assembly.peers()),
       reloads_(assembly.events().watch([this](bool) { states_.restart(); })) {
   desk_.serve = std::bind_front(&Fleet::serve, this);
@@ -89,6 +92,7 @@ void Fleet::serve(link::Ask ask, const link::OnAnswer& done) {
   if (!is_name(ask.origin)) return counted(link::Answer::refused("the request has no valid name"));
   if (takeover_.serve(ask, counted)) return;
   if (used.fleet.manager && manager_.identities().serve(ask, counted)) return;
+  if (used.fleet.manager && ask.kind == fleet::kReturnedDevicesAsk) return devices_.desk().take_returned(ask, counted);
   if (used.fleet.manager && devices_.desk().serve(ask, counted)) return;
   if (used.fleet.manager) return manager_.desk().serve(ask, counted);
   if (!used.fleet.upstream.empty()) return passed_on_.relay(std::move(ask), counted);
@@ -134,10 +138,10 @@ void Fleet::add_routes(http::Router& router) {
   http::Router of_manager;
   manager_.add_routes(of_manager);
   manager_.desk().add_routes(of_manager);
+  devices_.add_routes(of_manager);
   fleet::add_manager_routes(of_manager, takeover_.succession(), router);
   takeover_.add_routes(router, revocations_);
   passed_on_.add_routes(router);
-  devices_.add_routes(router);
 }
 
 void Fleet::add_alarms(std::vector<admin::Alarm>& to) const {

@@ -79,12 +79,21 @@ void FleetTakeover::ask(const fleet::Path& path, link::Ask ask, fleet::Way way, 
   to->ask_alone(std::move(ask), tls->second, std::move(done));
 }
 
+/// It has had the issuer's key. A datacenter that has only stood by may revoke nothing.
+bool FleetTakeover::is_from_former_manager(const link::Ask& ask) const {
+  const auto& takeover = succession_.takeover();
+  if (ask.hops > 0 || !takeover || tables_.find(fleet::kEnrolmentPrefix + ask.origin)) return false;
+  return tables_.find(fleet::kManagerPrefix + ask.origin) || std::ranges::count(takeover->former, ask.origin) > 0;
+}
+
 bool FleetTakeover::serve(const link::Ask& ask, const link::OnAnswer& done) {
   const bool manages = succession_.following().manages;
   if (ask.kind == fleet::kTakeoverAsk)
     succession_.serve(ask, done);
   else if (ask.kind == fleet::kCopyAsk && manages)
     source_.serve(ask, succession_.serial(), done);
+  else if (ask.kind == fleet::kReturnedDevicesAsk && manages && !is_from_former_manager(ask))
+    done(link::Answer::refused("only a former manager returns revocations"));
   else if (!manages && (ask.kind == fleet::kCopyAsk || in_use().fleet.manager))
     done(link::Answer::unavailable(fleet::standby_refusal(succession_)));
   else

@@ -45,6 +45,7 @@ class FleetTakeover final : public fleet::SuccessionHost {
   void followed() override;
 
  private:
+  bool is_from_former_manager(const link::Ask& ask) const;
   relay::Upstream* link_named(const std::string& upstream) const;
   relay::Requester* requester(const fleet::Path& path);
   fleet::ManagerRow own_row() const;

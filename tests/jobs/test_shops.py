@@ -382,7 +382,9 @@ def test_the_second_week(site):
     assert 0 < job.bulk_at("fra") == job.BULK - job.dropped("messages", "datacenter") < job.BULK
     job.wait_for(lambda: job.certificates("fra"), dict.fromkeys([*SHOPS, "shop-3"], "valid"))
 
+    assert "run this on the manager" in site["fra"].attempt("posthouse fleet devices revoke shop-1 press-1").stderr
     job.power("sin", "stop")
+    job.command("fra", "shop-1", "while-fra-stands-by")
     job.take_over("fra", job.to_fra.replace(" |", " --drop-queued |"))
     job.command("fra", "shop-1", "back")
     assert job.door("shop-1", "-C 1 -W 100") == "back\n"
@@ -391,8 +393,46 @@ def test_the_second_week(site):
     job.power("sin", "start")
     job.check_stands_by("sin")
     job.check_traffic("third")
-    # The command that fra has taken while it stood by was dropped, which is the only loss that nobody has chosen.
+    # The commands that fra has taken while it stood by were dropped, which is the only loss that nobody has chosen.
     site["fra"].run("posthouse alarms resolve commands_dropped")
     for name in DATACENTERS:
         job.wait_for(lambda name=name: site[name].attempt("posthouse audit --path").returncode, 0)
     job.check_no_alarms()
+    assert "sin" not in [row["name"] for row in job.ask("fra", "fleet list --state away")["data"]]
+
+
+def test_no_revocation_is_forgotten_in_takeovers(site):
+    job = SecondWeek(site)
+    job.first_day()
+    job.add_device("shop-2", "stolen changed late")
+    job.operator.run("cp -r fleet-fra/devices/shop-2 fleet-fra/devices/before")
+    job.wait_devices()
+    job.wait_for(lambda: sorted(job.devices("sin")), sorted(job.devices()))
+
+    # fra runs and does not learn of the takeover, so the open request of shop-1 gets no answer there.
+    site["fra"].run("ip route add blackhole $(getent hosts sin.example | cut -d' ' -f1)")
+    job.take_over("sin", job.to_sin)
+    job.add_device("shop-1", "oven", manager="sin")
+    job.wait_for(lambda: job.admits(login_at("shop-1", "oven")), True)
+    site["fra"].run("ip route flush type blackhole")
+    job.check_stands_by("fra")
+
+    # Only sin knows these changes, and it is off when fra takes over.
+    job.power("shop-2", "stop")
+    job.power("fra", "stop")
+    site["sin"].run("posthouse fleet devices revoke shop-2 stolen")
+    job.add_device("shop-2", "changed --replace", manager="sin")
+    job.power("sin", "stop")
+    job.power("fra", "start")
+    job.power("shop-2", "start")
+    job.take_over("fra", job.to_fra)
+    job.power("sin", "start")
+    job.wait_for(lambda: [job.admits(login_at("shop-2", name, of="before")) for name in ("stolen", "changed", "late")],
+                 [False, False, True])
+    job.operator.attempt("posthouse fleet devices sign fleet-fra shop-2 --replace | ssh root@fra posthouse fleet devices apply")
+    job.wait_for(lambda: job.admits(login_at("shop-2", "changed")), True)
+    assert not job.admits(login_at("shop-2", "stolen"))
+
+    # The line for a new machine, by mistake on the one that runs.
+    job.operator.run(with_package(Recipe("Replace a shop's machine", "shops.md").scripts[0]))
+    job.wait_verified("shop-1")

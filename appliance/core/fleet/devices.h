@@ -15,7 +15,7 @@
 namespace ph::fleet {
 
 inline constexpr ErrorCode kBadDevices{"fleet.bad_devices"};
-inline constexpr link::Ask::Kind kDevicesAsk{22}, kPresenceAsk{23};
+inline constexpr link::Ask::Kind kDevicesAsk{22}, kPresenceAsk{23}, kReturnedDevicesAsk{24};
 
 inline constexpr size_t kGatewayDevicesMax = 20'000;  // names, including revoked ones; further ones are refused
 inline constexpr size_t kFleetDevicesMax = 500'000;
@@ -86,6 +86,15 @@ struct DeviceRevocation {
   /// Adds a credential; only the serial if the id is empty.
   void add(uint64_t serial, const std::string& id);
   void merge(const DeviceRevocation& other);
+};
+
+/// The revocations of a former manager, which its successor may lack.
+struct ReturnedDevices {
+  static constexpr size_t kRevocationsMax = 8;  // they fit into a request
+
+  std::string gateway;
+  std::vector<DeviceRevocation> revocations;
+  PH_FIELDS(gateway, revocations)
 };
 
 /// One entry of a gateway's log at the manager.

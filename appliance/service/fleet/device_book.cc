@@ -34,6 +34,18 @@ std::string seen_device_key(const std::string& gateway, ByteView name) {
   return stored::prefix("fleet_seen_device") + gateway + "/" + std::string(name);
 }
 
+std::vector<ReturnedDevices> revocations_in_row(const table::TableStore& tables, const std::string& key) {
+  std::vector<ReturnedDevices> out;
+  if (!key.starts_with(kDeviceLogPrefix)) return out;
+  DeviceChange change = decode_row<DeviceChange>(tables.find(key)).value_or(DeviceChange{});
+  for (DeviceRevocation& each : change.revocations) {
+    if (out.empty() || out.back().revocations.size() == ReturnedDevices::kRevocationsMax)
+      out.push_back({split_change_key(key).first, {}});
+    out.back().revocations.push_back(std::move(each));
+  }
+  return out;
+}
+
 DevicePosition DeviceBook::Log::end() const {
   return changes.empty() ? DevicePosition{} : DevicePosition{changes.rbegin()->first, changes.rbegin()->second.check};
 }

@@ -47,6 +47,8 @@ struct BookedDevice {
 };
 
 std::string seen_device_key(const std::string& gateway, ByteView name);
+/// Returns nothing unless the key is that of a stored change.
+std::vector<ReturnedDevices> revocations_in_row(const table::TableStore& tables, const std::string& key);
 
 class DeviceBook {
  public:

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "base/name.h"
 #include "base/printable.h"
 #include "core/fleet/action.h"
 #include "service/fleet/records.h"
@@ -124,6 +125,9 @@ Result<table::Transaction> DeviceDesk::admit(const SignedDevices& from, bool rep
       ++sum.added;
       names += device.added_in == 0 && device.revoked_in == 0 ? 1 : 0;
       change.taken.push_back(index);
+      // Only revocations return to a manager that has missed them. It would give a new machine the old credential.
+      if (device.is_valid() && device.id != entry.id)
+        change.revocations.emplace_back(device.revocation).add(device.serial, device.id);
     }
   }
   if (!book_.has_room(batch.gateway, names)) return no_room_for_devices(batch.gateway);
@@ -166,6 +170,29 @@ Result<table::Transaction> DeviceDesk::revocation_of(const std::string& gateway,
   device.revocation.add(std::max({now(), device.serial, seen.serial}), device.id);
   book_.append(gateway, {.check = parts_.jobs.loop.random().next(), .revocations = {device.revocation}}, out);
   return out;
+}
+
+void DeviceDesk::take_returned(const link::Ask& ask, const link::OnAnswer& done) {
+  auto returned = peer::unpack<ReturnedDevices>(ask.body);
+  if (!returned || !is_name(returned->gateway) ||
+      !std::ranges::all_of(returned->revocations, &DeviceRevocation::is_valid))
+    return done(link::Answer::refused("the request is damaged"));
+  const auto plan = [this, all = std::move(*returned)]() -> Result<table::Transaction> {
+    DeviceChange change{.check = parts_.jobs.loop.random().next()};
+    for (const DeviceRevocation& theirs : all.revocations) {
+      const BookedDevice device = book_.device(all.gateway, theirs.name);
+      if (!book_.has_room(all.gateway, device.added_in == 0 && device.revoked_in == 0 ? 1 : 0)) continue;
+      DeviceRevocation both = device.revocation;
+      both.merge(theirs);
+      if (both != device.revocation) change.revocations.push_back(std::move(both));
+    }
+    table::Transaction out;
+    if (!change.revocations.empty()) book_.append(all.gateway, change, out);
+    return out;
+  };
+  parts_.tables.update(plan, [done](const Result<>& outcome) {
+    done(is_committed(outcome) ? link::Answer::of({}) : link::Answer::unavailable(outcome.error().detail));
+  });
 }
 
 // --- changes for gateways

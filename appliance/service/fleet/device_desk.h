@@ -54,6 +54,9 @@ class DeviceDesk {
   void revoke(std::vector<std::string> gateways, const std::string& name,
               std::function<void(const Result<uint64_t>&)> done);
 
+  /// Serves kReturnedDevicesAsk, whose sender the caller has checked.
+  void take_returned(const link::Ask& ask, const link::OnAnswer& done);
+
   // --- gateways
 
   /// Returns false, and does not call `done`, for a request of another kind.

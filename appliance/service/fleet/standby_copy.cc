@@ -1,11 +1,14 @@
 #include "service/fleet/standby_copy.h"
 
 #include <algorithm>
+#include <iterator>
 #include <ranges>
 #include <utility>
 
 #include "base/guarded.h"
+#include "base/log.h"
 #include "base/stored_records.h"
+#include "service/fleet/device_book.h"
 
 namespace ph::fleet {
 namespace {
@@ -69,8 +72,33 @@ void StandbyCopy::take(const link::Answer& answer) {
     return pause("the answer is damaged, or the manager has too many rows");
   }
   if (!theirs->complete) return ask();
-  if (const auto seen = std::exchange(round_->seen, std::nullopt)) remove_unseen(*seen);
-  write();
+  if (const auto seen = std::exchange(round_->seen, std::nullopt)) {
+    remove_unseen(*seen);
+    if (host_.in_use().fleet.manager)
+      for (const auto& [key, value] : round_->changes)
+        std::ranges::move(revocations_in_row(tables_, key), std::back_inserter(round_->devices));
+  }
+  return_devices();
+}
+
+/// A device is revoked here while its gateway is off, and another datacenter takes over before it has copied that. The
+/// first copy would erase the only record. So the manager gets the revocations of each row that the copy changes, and
+/// the rows stay until it has stored them.
+void StandbyCopy::return_devices() {
+  if (round_->devices.empty()) return write();
+  succession_.ask_manager(
+      {.kind = kReturnedDevicesAsk, .origin = host_.in_use().node.name, .body = peer::pack(round_->devices.back())},
+      Way::link, guarded(round_, [this](const link::Answer& answer) {
+        if (answer.status == link::Answer::Status::unavailable) {
+          *round_ = Round{};
+          return pause(answer.body);
+        }
+        if (!answer.ok())
+          log_error("device_revocations_refused",
+                    {{"gateway", round_->devices.back().gateway}, {"reason", answer.body}});
+        round_->devices.pop_back();
+        return_devices();
+      }));
 }
 
 bool StandbyCopy::add(CopyPiece piece) {

@@ -13,6 +13,7 @@
 #include <string>
 #include <vector>
 
+#include "core/fleet/devices.h"
 #include "core/fleet/receipts.h"
 #include "service/admin/alarms.h"
 #include "service/fleet/copy_source.h"
@@ -52,6 +53,7 @@ class StandbyCopy {
     size_t bytes = 0;
     std::optional<std::set<std::string>> seen;  // all keys of the manager, until the first complete answer
     std::set<std::string> unreturned;           // keys of the revocations that the manager lacks
+    std::vector<ReturnedDevices> devices;       // the manager gets them before `changes` are written
     bool busy = false;
     Instant due{}, returns_at{};
   };
@@ -60,6 +62,7 @@ class StandbyCopy {
   void take(const link::Answer& answer);
   bool add(CopyPiece piece);
   void remove_unseen(const std::set<std::string>& seen);
+  void return_devices();
   void write();
   void pause(const std::string& trouble);
   void return_revocations();
