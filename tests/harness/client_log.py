@@ -25,7 +25,7 @@ def decisions(node, **wanted):
     return [line for line in out if wanted.items() <= line.items()]
 
 
-def wait_decision(node, cause, **wanted):
+def wait_decision(node, cause, /, **wanted):
     """Waits for a line of this cause, and returns the first one."""
     event, reason = causes()[cause]
     return wait_until(lambda: decisions(node, **{"event": event, "reason": reason, **wanted}), 20,

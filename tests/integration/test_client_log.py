@@ -19,7 +19,7 @@ from harness.waiting import wait_until
 
 ID = 'pump "7" Küche'
 SECRET = {"permission": "deny", "topics": ["secret/#"]}
-JWT = {"secret": "k" * 16}
+JWT = {"secret": "k" * 16, "no_audience": True}
 SCENES = {}
 # These need a cluster or a full disk. The named test has that situation, and waits for the line.
 ELSEWHERE = {"node_evacuating": "cluster_rebalance", "redirected": "cluster_rebalance", "failed_over": "cluster_wills",
@@ -67,7 +67,11 @@ class Stage:
         assert done.returncode == 0, done.stderr
 
     def overload(self):
-        self.change(overload_protection={"memory_max": "16MiB"})
+        filler = self.other("filler")
+        for number in range(80):
+            filler.send(wire.publish(5, f"ballast/{number}", "x" * 900_000, qos=1, retain=True)).expect("puback", reason=0)
+        filler.disconnect()
+        self.change(overload_protection={"memory_max": "64MiB"})
         self.node.wait_log("broker_overloaded")
 
 
@@ -112,7 +116,7 @@ def connect_timeout(s):
 def login_timeout(s):
     released = threading.Event()
     hook = Hook(lambda _: released.wait(60) and None)
-    s.start(connect_timeout="1s", http={"url": hook.url(), "timeout": "1m"}).knock(user="u", password="p")
+    s.start(connect_timeout="1s", http={"url": hook.url(), "request_timeout": "1m"}).knock(user="u", password="p")
     released.set()
     hook.stop()
 
@@ -325,7 +329,7 @@ def memory_short(s):
 @scene
 def kicked(s):
     s.start().device()
-    s.run("clients", "disconnect", ID)
+    s.run("clients", "kick", ID)
 
 
 @scene
@@ -383,10 +387,10 @@ def test_each_cause_has_a_test():
 
 
 def test_only_the_connection_refuses_or_ends_a_client():
-    """ClientConnection::refuse() and dismiss() write the line. A call of the channel would skip it."""
+    """Visit::refuse() and dismiss() write the line. A call of the channel would skip it."""
     sources = [path for path in BROKER.glob("*.cc") if not path.name.endswith("_test.cc")]
     callers = [path.name for path in sources if re.search(r"\bkick\(|channel(\(\)|_)?\s*\.refuse\(", path.read_text())]
-    assert callers == ["client_connection.cc"]
+    assert sorted(callers) == ["client_connection.cc", "visit.cc"]
 
 
 @pytest.mark.parametrize("cause", cases(SCENES, short=set(SCENES) - {"not_reading"}))  # that one takes 30 s

@@ -136,7 +136,7 @@ void Backpressure::resume(uint64_t connection) {
     ClientConnection* publisher = connections_.find(connection);
     if (!publisher || publisher->unseen.waits || holders_.contains(connection)) return;
     // The acknowledgements of a subscriber that is behind matter more than its preload.
-    if (!publisher->unseen.preloads || publisher->client->pressure) publisher->speed_up();
+    if (!publisher->unseen.preloads || publisher->client->pressure) publisher->resume(&session::Channel::speed_up);
   });
 }
 

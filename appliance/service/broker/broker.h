@@ -121,8 +121,6 @@ class Broker final : public port::MessageSink {
  private:
   struct CutShort;
   struct Ending;
-  /// Returns the worker that gets the session of this key at start.
-  Worker& home_of(const std::string& key) const;
   Result<> recover_sessions(std::vector<Ending>& ending, std::vector<CutShort>& cut_short);
   Result<> recover_retained();
   Result<> recover_delayed(std::vector<CutShort>& cut_short);

@@ -67,6 +67,11 @@ Result<Receivers> receivers_of(Journal& journal, uint64_t number) {
   return out;
 }
 
+/// Returns the worker that gets the session of this key at start.
+Worker& home_of(const std::string& key, const std::vector<std::unique_ptr<Worker>>& workers) {
+  return *workers[workers.front()->context().mail.home_of(key)];
+}
+
 }  // namespace
 
 /// A session that ended while its messages of shared subscriptions were passed to other members.
@@ -85,16 +90,12 @@ Result<> Broker::recover() {
   PH_TRY(recover_events());
   for (auto& w : workers_) w->context().mail.exchange_now();
   PH_TRY(hub_ ? hub_->recover() : recover_without_cluster());
-  for (const Ending& e : ending) home_of(e.record.key()).sessions().restore_ending(e.uid, e.record);
+  for (const Ending& e : ending) home_of(e.record.key(), workers_).sessions().restore_ending(e.uid, e.record);
   for (auto& w : workers_) w->context().mail.exchange_now();
   PH_TRY(links_->recover(*journal_));
   PH_TRY(redo_cut_short(std::move(cut_short)));
   recovered_ = true;
   return {};
-}
-
-Worker& Broker::home_of(const std::string& key) const {
-  return *workers_[workers_.front()->context().mail.home_of(key)];
 }
 
 Result<> Broker::recover_sessions(std::vector<Ending>& ending, std::vector<CutShort>& cut_short) {
@@ -125,7 +126,7 @@ Result<> Broker::recover_sessions(std::vector<Ending>& ending, std::vector<CutSh
   PH_TRY(scan(keys::kSession, [&](uint64_t uid, ByteView, ByteView value) {
     auto record = session::decode_session(value, clock);
     const Duration downtime = record ? skip_downtime(*record, uptime, clock.now) : Duration();
-    Worker* const home = record ? &home_of(record->key()) : nullptr;
+    Worker* const home = record ? &home_of(record->key(), workers_) : nullptr;
     Client* const client = home ? home->claims().restore(uid, *record) : nullptr;
     if (client)
       sessions.emplace(uid, Restored{home, client, !record->detached_at, record->uptime.has_value(), downtime});

@@ -241,7 +241,7 @@ void ClientAccess::ask_one(ClientConnection& connection, std::shared_ptr<Questio
                     for (size_t i = next + 1; i < questions->size(); ++i)
                       client->decisions->rows.insert_or_assign((*questions)[i].key(), row);
                     client->decisions->resuming = true;
-                    client->go_on();
+                    client->resume(&session::Channel::go_on);
                   });
 }
 

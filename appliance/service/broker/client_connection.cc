@@ -22,6 +22,7 @@ constexpr Duration kRefusalLinger = 10s;
 ClientConnection::ClientConnection(Worker& worker, uint64_t id, std::unique_ptr<port::Connection> socket,
                                    std::shared_ptr<const ListenerOptions> from, Instant now)
     : listener(std::move(from)),
+      visit(*this, worker.context()),
       worker_(worker),
       id_(id),
       socket_(std::move(socket)),
@@ -83,46 +84,15 @@ size_t ClientConnection::memory_bytes() const {
   return turn_.bytes_left + unsent_bytes() + (client ? client->session->memory_bytes() : 0);
 }
 
-// --- decisions against the client
-
-void report(const WorkerContext& context, const Client& client, Cause cause, Notes notes) {
-  if (client.connection) return client.connection->report(cause, notes);
-  context.log(cause, {client.session->client_id(), client.session->address()}, notes);
-}
-
-void ClientConnection::report(Cause cause, Notes notes) const {
-  worker_.context().log(cause, {client ? client->session->client_id() : visit.client_id, peer().address}, notes);
-}
-
-ByteView ClientConnection::server_reference(mqtt::ReasonCode code) const {
-  const std::optional<std::string>& redirect = worker_.context().redirect;
-  return code == mqtt::ReasonCode::use_another_server && redirect ? ByteView(*redirect) : ByteView();
-}
-
-void ClientConnection::refuse(Cause cause, Notes notes, std::optional<mqtt::ReasonCode> code) {
-  if (channel_.closed()) return;
-  report(cause, notes);
-  const mqtt::ReasonCode said = code.value_or(kind_of(cause).code);
-  channel_.refuse(said, server_reference(said));
-}
-
-void ClientConnection::dismiss(Cause cause, Notes notes, std::optional<mqtt::ReasonCode> code) {
-  if (channel_.closed()) return;
-  report(cause, notes);
-  visit.ended_for = cause;
-  const mqtt::ReasonCode said = code.value_or(kind_of(cause).code);
-  channel_.kick(said, server_reference(said));
-}
-
 void ClientConnection::abort() {
   const std::string bytes = std::to_string(memory_bytes());
   socket_->close(Duration::zero());
-  dismiss(Cause::memory_short, {{"bytes", bytes}});
+  visit.dismiss(Cause::memory_short, {{"bytes", bytes}});
 }
 
 void ClientConnection::on_timeout() {
-  if (channel_.open()) return report(Cause::keep_alive_timeout, {{"keep_alive", std::to_string(keep_alive())}});
-  report(channel_.opening() ? Cause::login_timeout : Cause::connect_timeout);
+  if (channel_.open()) return visit.report(Cause::keep_alive_timeout, {{"keep_alive", std::to_string(keep_alive())}});
+  visit.report(channel_.opening() ? Cause::login_timeout : Cause::connect_timeout);
 }
 
 /// With TLS, the socket may not have had a whole record yet, so only the kernel knows that bytes arrive.
@@ -188,16 +158,8 @@ bool ClientConnection::ready_for(const mqtt::Subscribe& subscribe) {
   return worker_.access().ready_for(*this, subscribe);
 }
 
-void ClientConnection::go_on() {
-  handle([this](Instant now) { return channel_.go_on(now), 0; });
-}
-
-void ClientConnection::resume_slice() {
-  handle([this](Instant now) { return channel_.resume_slice(now), 0; });
-}
-
-void ClientConnection::speed_up() {
-  handle([this](Instant now) { return channel_.speed_up(now), 0; });
+void ClientConnection::resume(void (session::Channel::*how)(Instant)) {
+  handle([this, how](Instant now) { return (channel_.*how)(now), 0; });
 }
 
 /// One read may bring thousands of packets, and each of them may cost milliseconds. After its time slice, a client lets

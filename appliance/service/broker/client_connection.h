@@ -10,12 +10,12 @@
 #include "core/session/channel.h"
 #include "core/session/publisher_pace.h"
 #include "port/network.h"
-#include "service/broker/client_log.h"
 #include "service/broker/http_authorizer.h"
 #include "service/broker/options.h"
 #include "service/broker/packet_trace.h"
 #include "service/broker/recent_input.h"
 #include "service/broker/throttle.h"
+#include "service/broker/visit.h"
 
 namespace ph::broker {
 
@@ -23,7 +23,6 @@ class Worker;
 struct Client;
 struct LoginProof;
 struct ScramExchange;
-struct WorkerContext;
 
 /// QoS 1 and 2 messages of a client that other workers have not handled yet (backpressure.h).
 struct Unseen {
@@ -34,15 +33,6 @@ struct Unseen {
   std::shared_ptr<bool> tap_refused;  // `refused` of port::Message, for version 3
   std::shared_ptr<std::weak_ptr<void>> latest_far;  // of port::Message
   std::unique_ptr<session::PublisherPace> pace;     // from its first message with QoS 1 that waits for the disk
-};
-
-/// The facts of a connection that only its log lines and events need (client_log.h, client_events.h).
-struct Visit {
-  std::string client_id;                 // of its CONNECT, until it has a session
-  std::string username;                  // of its CONNECT, unless that name is verified
-  std::optional<WallTime> connected_at;  // while the event of its end is due
-  std::optional<Cause> ended_for;
-  bool discarded = false;  // it was taken over with a clean start
 };
 
 class ClientConnection final : public port::ConnectionHandler, public session::ChannelHost {
@@ -60,14 +50,6 @@ class ClientConnection final : public port::ConnectionHandler, public session::C
   /// Counts the connection for its user, or else for its certificate or pre-shared key. Returns false if the listener
   /// is full and most of its connections are theirs.
   bool authenticated(const std::optional<std::string>& username);
-
-  // Each decision of the broker against the client passes one of these, so none lacks its log line.
-  /// Logs the refusal of a request. If the client has version 3, the channel may then close without a further line.
-  void report(Cause cause, Notes notes = {}) const;
-  /// Logs the cause, and answers CONNECT with `code`, or else with the code of the cause.
-  void refuse(Cause cause, Notes notes = {}, std::optional<mqtt::ReasonCode> code = {});
-  /// The same for the end of a connection in any state.
-  void dismiss(Cause cause, Notes notes = {}, std::optional<mqtt::ReasonCode> code = {});
 
   const std::shared_ptr<const ListenerOptions> listener;  // as it is now (listeners.h)
   std::string mountpoint;                                 // in front of all its topics
@@ -119,12 +101,8 @@ class ClientConnection final : public port::ConnectionHandler, public session::C
   bool time_slice_expired() override;
   void pause_reading(bool paused) override { socket_->pause_reading(paused); }
   void close() override;
-  /// Continues after ready_for() has returned false, when the answer is there.
-  void go_on();
-  /// Continues after its time slice had expired.
-  void resume_slice();
-  /// Ends Channel::slow_down().
-  void speed_up();
+  /// Lets the channel continue with its input: `how` is its go_on(), resume_slice() or speed_up().
+  void resume(void (session::Channel::*how)(Instant));
   /// Returns the size of its unprocessed input, its unsent output, and the messages of its session in memory.
   size_t memory_bytes() const;
   /// Closes the connection for lack of memory, and discards its unsent output.
@@ -140,7 +118,6 @@ class ClientConnection final : public port::ConnectionHandler, public session::C
 
   template <class Take>
   void handle(Take take);
-  ByteView server_reference(mqtt::ReasonCode code) const;
 
   Worker& worker_;
   const uint64_t id_;
@@ -149,8 +126,5 @@ class ClientConnection final : public port::ConnectionHandler, public session::C
   session::Channel channel_;
   Turn turn_;
 };
-
-/// Logs a decision against a session, whose client may be offline.
-void report(const WorkerContext& context, const Client& client, Cause cause, Notes notes = {});
 
 }  // namespace ph::broker

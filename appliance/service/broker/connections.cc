@@ -50,7 +50,7 @@ void Connections::tick(Instant now) {
 bool Connections::disconnect_expired(ClientConnection& connection, Instant now) {
   if (now < connection.expires || !connection.channel().open()) return false;
   context_.counters.logins_expired.add();
-  connection.dismiss(Cause::credentials_expired);
+  connection.visit.dismiss(Cause::credentials_expired);
   return true;
 }
 
@@ -64,7 +64,7 @@ void Connections::on_congested(ClientConnection& connection) {
     ClientConnection* const slow = find(id);
     if (!slow || !slow->channel().open()) return;
     context_.counters.slow_consumers.add();
-    slow->dismiss(Cause::not_reading);
+    slow->visit.dismiss(Cause::not_reading);
   });
 }
 
@@ -80,7 +80,7 @@ void Connections::check_congested(Instant now) {
   for (uint64_t id : stalled) {
     congested_.erase(id);
     context_.counters.slow_consumers.add();
-    connections_.at(id)->dismiss(Cause::not_reading);
+    connections_.at(id)->visit.dismiss(Cause::not_reading);
   }
 }
 

@@ -30,7 +30,7 @@ std::optional<mqtt::ReasonCode> DelayedPublisher::put_off(ClientConnection& conn
   const session::Publisher from{publisher.client_id(), publisher.owner().username, publisher.owner().mountpoint,
                                 connection.peer().address};
   if (!keep(view, seconds, from, publisher.owner(), std::move(place))) {
-    connection.report(Cause::delayed_full, {{"topic", view.topic}});
+    connection.visit.report(Cause::delayed_full, {{"topic", view.topic}});
     return mqtt::ReasonCode::quota_exceeded;
   }
   DurableSessions* const durable = context_.durable.get();

@@ -92,7 +92,7 @@ void Listeners::close_connections() {
     if (!connection->listener->for_gateways && !listeners_.contains(connection->listener->rates)) removed.push_back(id);
   for (const uint64_t id : removed)
     if (ClientConnection* const connection = worker_.connections().find(id))
-      connection->dismiss(Cause::listener_removed);
+      connection->visit.dismiss(Cause::listener_removed);
 }
 
 port::ConnectionHandler* Listeners::accept(std::unique_ptr<port::Connection>&& socket, const Acceptor& acceptor) {

@@ -49,8 +49,8 @@ session::Owner owner_of(const Verdict& verdict, const ListenerOptions& listener)
 }  // namespace
 
 void Logins::on_connect(ClientConnection& connection, const mqtt::Connect& connect) {
-  if (context_.stopping) return connection.refuse(Cause::node_stopping);
-  if (context_.redirect) return connection.refuse(Cause::node_evacuating);
+  if (context_.stopping) return connection.visit.refuse(Cause::node_stopping);
+  if (context_.redirect) return connection.visit.refuse(Cause::node_evacuating);
   PendingConnect pending;
   pending.client_id = connect.client_id;
   pending.peer = connection.peer().address;
@@ -67,7 +67,7 @@ void Logins::on_connect(ClientConnection& connection, const mqtt::Connect& conne
   const bool disk_behind = pending.expiry > 0 && context_.durable && context_.durable->far_behind();
   if (context_.overloaded || disk_behind) {
     context_.counters.connects_shed.add();
-    return connection.refuse(Cause::node_overloaded);
+    return connection.visit.refuse(Cause::node_overloaded);
   }
   const ListenerOptions& listener = *connection.listener;
   if (listener.for_gateways) {
@@ -77,13 +77,13 @@ void Logins::on_connect(ClientConnection& connection, const mqtt::Connect& conne
   }
   if (connect.client_id.empty() && !listener.allow_empty_clientid) {
     constexpr ReasonCode kCode = ReasonCode::client_identifier_not_valid;
-    return connection.refuse(Cause::bad_packet,
-                             {{"packet", "connect"},
-                              {"reason", name(kCode)},
-                              {"detail", "the id is empty, and listener.allow_empty_clientid is false"}},
-                             kCode);
+    return connection.visit.refuse(Cause::bad_packet,
+                                   {{"packet", "connect"},
+                                    {"reason", name(kCode)},
+                                    {"detail", "the id is empty, and listener.allow_empty_clientid is false"}},
+                                   kCode);
   }
-  if (!connect.client_id.starts_with(listener.clientid_prefix)) return connection.refuse(Cause::client_id_prefix);
+  if (!connect.client_id.starts_with(listener.clientid_prefix)) return connection.visit.refuse(Cause::client_id_prefix);
   if (connect.client_id.empty()) {
     pending.assigned = true;
     pending.client_id = "auto-" + to_hex(random_id(context_.options.security.crypto, context_.loop.random()));
@@ -167,18 +167,18 @@ void Logins::admit(uint64_t ticket, PendingConnect&& pending, const Login& login
   if (!connection || !connection->channel().opening()) return;  // the client left while its password was checked
   if (!is_error(verdict.reason)) verdict.reason = check_names(login, verdict);
   if (is_error(verdict.reason)) {
-    if (!login.token_fault.empty()) connection->report(Cause::bad_token, {{"cause", login.token_fault}});
-    return connection->refuse(
+    if (!login.token_fault.empty()) connection->visit.report(Cause::bad_token, {{"cause", login.token_fault}});
+    return connection->visit.refuse(
         Cause::bad_login, {{"username", connection->visit.username}, {"reason", name(verdict.reason)}}, verdict.reason);
   }
   if (const std::string& origin = connection->peer().origin;
       !Authenticator::accepts_page(verdict.proof, *login.listener, origin)) {
     context_.counters.logins_failed.add();
-    return connection->refuse(Cause::web_page, {{"origin", origin}});
+    return connection->visit.refuse(Cause::web_page, {{"origin", origin}});
   }
   const bool verified = verdict.proof.method != AuthMethod::unverified;
   if (!connection->authenticated(verified ? verdict.username : std::nullopt))
-    return connection->refuse(Cause::listener_full);
+    return connection->visit.refuse(Cause::listener_full);
   if (verdict.client_id) {
     pending.assigned = *verdict.client_id != pending.client_id;
     pending.client_id = *verdict.client_id;
@@ -187,7 +187,7 @@ void Logins::admit(uint64_t ticket, PendingConnect&& pending, const Login& login
   if (verdict.expires) connection->expires = context_.loop.now() + (*verdict.expires - context_.loop.wall_now());
   // Records and logs separate a user name from other text by control characters.
   if (verdict.username && !verdict.username->empty() && !security::name_valid(*verdict.username))
-    return connection->refuse(Cause::bad_username, {{"username", *verdict.username}});
+    return connection->visit.refuse(Cause::bad_username, {{"username", *verdict.username}});
   connection->local_user = verdict.local_user;
   connection->proof = shared_proof(verdict.proof);
   pending.owner = owner_of(verdict, *connection->listener);
@@ -198,7 +198,7 @@ void Logins::admit(uint64_t ticket, PendingConnect&& pending, const Login& login
   std::string quota = context_.options.quota_name(pending.owner, pending.client_id);
   if (pending.will && wills_.full(*pending.will->message, quota)) {
     context_.counters.limit_wills.add();
-    return connection->refuse(Cause::wills_full);
+    return connection->visit.refuse(Cause::wills_full);
   }
   connection->quota = std::make_shared<const std::string>(std::move(quota));
   check_access(*connection, std::move(pending), login, std::move(verdict));
@@ -215,7 +215,7 @@ void Logins::recognize_bridge(ClientConnection& connection, PendingConnect& pend
     // If the listener has replaced its id, a bridge names the state of another one. It can work without that will.
     if (pending.will->message->topic != bridge_state_topic(login.client_id)) return;
     context_.counters.publish_denied.add();
-    connection.report(Cause::will_denied, {{"topic", pending.will->message->topic}});
+    connection.visit.report(Cause::will_denied, {{"topic", pending.will->message->topic}});
     pending.will.reset();
   }
   const auto denies_rest = std::ranges::find_if(verdict.claims, [](const auto& rule) { return rule.topics.empty(); });
@@ -269,12 +269,12 @@ bool Logins::rename_will(ClientConnection& connection, PendingConnect& pending) 
 
 void Logins::refuse_banned(ClientConnection& connection) {
   context_.counters.banned.add();
-  connection.refuse(Cause::banned);
+  connection.visit.refuse(Cause::banned);
 }
 
 void Logins::refuse_will(ClientConnection& connection, ByteView topic) {
   context_.counters.publish_denied.add();
-  connection.refuse(Cause::will_denied, {{"topic", topic}});
+  connection.visit.refuse(Cause::will_denied, {{"topic", topic}});
 }
 
 }  // namespace ph::broker

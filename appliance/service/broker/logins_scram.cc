@@ -56,7 +56,7 @@ void Logins::begin_scram(ClientConnection& connection, const mqtt::Properties& p
                          Login login) {
   session::Channel& channel = connection.channel();
   if (*properties.authentication_method != security::kScramMethod || !authenticator_.uses_users(*connection.listener))
-    return connection.refuse(Cause::authentication_method, {{"method", *properties.authentication_method}});
+    return connection.visit.refuse(Cause::authentication_method, {{"method", *properties.authentication_method}});
   if (!start_scram(connection, properties.authentication_data.value_or(ByteView()))) return refuse_scram(connection);
   scram_.insert_or_assign(connection.id(), std::pair(std::move(pending), std::move(login)));
   channel.challenge(connection.scram->server_first);
@@ -80,8 +80,8 @@ void Logins::refuse_scram(ClientConnection& connection) {
   const std::string username = connection.scram ? connection.scram->first.username : std::string();
   connection.scram.reset();
   scram_.erase(connection.id());
-  if (connection.channel().open()) return connection.dismiss(Cause::bad_login, {{"username", username}});
-  connection.refuse(Cause::bad_login, {{"username", username}});
+  if (connection.channel().open()) return connection.visit.dismiss(Cause::bad_login, {{"username", username}});
+  connection.visit.refuse(Cause::bad_login, {{"username", username}});
 }
 
 void Logins::on_auth(ClientConnection& connection, const mqtt::Auth& auth) {

@@ -48,11 +48,11 @@ void log_refusal(ClientConnection& connection, const mqtt::Frame& frame, std::st
                  std::string_view detail) {
   std::string& id = connection.visit.client_id;
   if (!connection.client && id.empty()) id = beginning(mqtt::claimed_client_id(frame), kLoggedTextMax);
-  connection.report(Cause::bad_packet,
-                    {{"packet", frame.type == mqtt::PacketType{} ? "unknown" : mqtt::name(frame.type)},
-                     {"bytes", frame.size == 0 ? "unknown" : std::to_string(frame.size)},
-                     {"reason", reason},
-                     {"detail", detail}});
+  connection.visit.report(Cause::bad_packet,
+                          {{"packet", frame.type == mqtt::PacketType{} ? "unknown" : mqtt::name(frame.type)},
+                           {"bytes", frame.size == 0 ? "unknown" : std::to_string(frame.size)},
+                           {"reason", reason},
+                           {"detail", detail}});
 }
 
 }  // namespace
@@ -70,7 +70,7 @@ void log_socket_end(ClientConnection& connection, const Error& why) {
   if (why.code == net::websocket) return log_refusal(connection, {}, "bad_websocket_frame", why.detail);
   if (why.code == net::too_long)
     return log_refusal(connection, {}, mqtt::name(mqtt::ReasonCode::packet_too_large), why.detail);
-  connection.report(cause, {{"error", why.to_string()}});
+  connection.visit.report(cause, {{"error", why.to_string()}});
 }
 
 }  // namespace ph::broker

@@ -44,7 +44,7 @@ void PolicyReview::review_logins() {
     if (!connection->listener->for_operators && !still_accepted(*connection)) refused.push_back(id);
   for (const uint64_t id : refused)
     if (ClientConnection* const connection = connections_.find(id))
-      connection->dismiss(Cause::listener_changed, {{"listener", connection->listener->name}});
+      connection->visit.dismiss(Cause::listener_changed, {{"listener", connection->listener->name}});
 }
 
 bool PolicyReview::still_accepted(const ClientConnection& connection) const {
@@ -74,7 +74,7 @@ bool PolicyReview::review(ClientConnection& connection) {
   session::Session& session = *connection.client->session;
   if (session.will() && !access_.may_keep_will(connection, *session.will()->message)) {
     context_.counters.publish_denied.add();
-    connection.report(Cause::will_denied, {{"topic", session.will()->message->topic}});
+    connection.visit.report(Cause::will_denied, {{"topic", session.will()->message->topic}});
     session.set_will(std::nullopt);
     wills_.changed(*connection.client);
   }
@@ -84,7 +84,7 @@ bool PolicyReview::review(ClientConnection& connection) {
 void PolicyReview::disconnect(ClientConnection& connection) {
   const bool banned = access_.ban_of(connection.access->who()) != nullptr;
   if (banned) context_.counters.banned.add();
-  connection.dismiss(banned ? Cause::newly_banned : Cause::rules_changed);
+  connection.visit.dismiss(banned ? Cause::newly_banned : Cause::rules_changed);
 }
 
 // --- offline sessions

@@ -13,7 +13,7 @@ using mqtt::ReasonCode;
 namespace {
 
 [[gnu::cold]] ReasonCode refuse(const ClientConnection& connection, Cause cause, ByteView topic) {
-  connection.report(cause, {{"topic", topic}});
+  connection.visit.report(cause, {{"topic", topic}});
   return kind_of(cause).code;
 }
 
@@ -173,9 +173,9 @@ ReasonCode PublishHandler::deny(ClientConnection& connection, const session::Mes
   context_.turn_away(DropReason::publish_denied, {connection.client->session->client_id(), 1, silent && view.qos > 0});
   // In version 3, the channel closes for each refusal, after it has acknowledged the earlier messages.
   if (disconnects && (v5 || view.qos == 0))
-    connection.dismiss(Cause::publish_denied, {{"topic", view.topic}});
+    connection.visit.dismiss(Cause::publish_denied, {{"topic", view.topic}});
   else
-    connection.report(silent ? Cause::publish_dropped : Cause::publish_denied, {{"topic", view.topic}});
+    connection.visit.report(silent ? Cause::publish_dropped : Cause::publish_denied, {{"topic", view.topic}});
   return silent ? ReasonCode::success : ReasonCode::not_authorized;
 }
 
@@ -206,7 +206,8 @@ std::optional<ReasonCode> PublishHandler::check_retained(ClientConnection& conne
   }
   auto reserved = retained_.reserve(view, refusable);
   if (!reserved && refusable) {
-    const ReasonCode code = refuse(connection, Cause::retained_full, view.topic);
+    const Cause cause = lacks_disk(view, connection.client) ? Cause::disk_full : Cause::retained_full;
+    const ReasonCode code = refuse(connection, cause, view.topic);
     return has_codes ? mqtt::kRetainedRefusal : code;
   }
   view.retain = reserved.has_value();
@@ -276,7 +277,7 @@ void PublishHandler::tap_reporting(ClientConnection& connection, port::Message e
     context_.loop.post([this, key] {
       context_.counters.dropped_tap_failed.add();
       const Client* const client = context_.find_client(key);
-      if (client && client->connection) client->connection->dismiss(Cause::route_refused);
+      if (client && client->connection) client->connection->visit.dismiss(Cause::route_refused);
     });
   });
   // The success of take() may wait for a far acknowledgement. A wait for no routes ends as soon as it has its turn.

@@ -23,7 +23,7 @@ bool PublishResults::finish_here(const std::string& key, const PublishResult& re
   if (!client->connection) return true;
   if (const auto& pace = client->connection->unseen.pace; pace && result.qos == 1)
     pace->on_acknowledged(context_.loop.now());
-  if (!result.accepted) client->connection->report(Cause::route_refused);
+  if (!result.accepted) client->connection->visit.report(Cause::route_refused);
   client->connection->channel().answer(result.packet_id, result.qos,
                                        result.accepted ? mqtt::ReasonCode::success : mqtt::ReasonCode::quota_exceeded);
   return true;

@@ -51,7 +51,7 @@ bool evict(Worker& worker, const StoredQueue& queue) {
   const std::string messages = std::to_string(session.held());
   session.marks.evicted = true;
   if (client->connection)
-    client->connection->dismiss(Cause::evicted_for_disk, {{"messages", messages}, {"connected", "true"}});
+    client->connection->visit.dismiss(Cause::evicted_for_disk, {{"messages", messages}, {"connected", "true"}});
   else
     report(context, *client, Cause::evicted_for_disk, {{"messages", messages}, {"connected", "false"}});
   client = context.find_client(queue.key);  // a session without expiry has ended with its connection

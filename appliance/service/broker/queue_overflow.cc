@@ -53,7 +53,7 @@ void QueueOverflow::disconnect(const session::Session& session) {
   context_.loop.post([this, key = session.key(), id = client->connection->id(), reason] {
     const Client* const still = context_.find_client(key);
     if (still && still->connection && still->connection->id() == id)
-      still->connection->dismiss(Cause::messages_missed, {}, reason);
+      still->connection->visit.dismiss(Cause::messages_missed, {}, reason);
   });
 }
 

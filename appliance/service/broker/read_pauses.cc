@@ -35,7 +35,7 @@ void ReadPauses::next_slice() {
     ClientConnection* const connection = connections_.find(yielded_.front());
     yielded_.pop_front();
     found = connection != nullptr;
-    if (found) connection->resume_slice();
+    if (found) connection->resume(&session::Channel::resume_slice);
   }
   if (!yielded_.empty()) schedule_slice();
 }

@@ -78,7 +78,7 @@ void RoutedWills::revive(uint64_t id) {
       if (!client || !client->connection) return;
       const std::optional<session::SessionWill>& will = client->session->will();
       if (!will || will->message != message) return;
-      client->connection->dismiss(Cause::birth_needed);
+      client->connection->visit.dismiss(Cause::birth_needed);
     });
 }
 

@@ -120,11 +120,11 @@ std::string SessionClaims::refuse_client(uint64_t ticket, mqtt::ReasonCode reaso
   ClientConnection* const connection = find_connecting(ticket);
   if (!connection) return pending.key;
   if (foreign)
-    connection->refuse(Cause::session_of_other_user,
-                       {{"username", pending.owner.username}, {"mountpoint", pending.owner.mountpoint}});
+    connection->visit.refuse(Cause::session_of_other_user,
+                             {{"username", pending.owner.username}, {"mountpoint", pending.owner.mountpoint}});
   else
-    connection->refuse(reason == mqtt::ReasonCode::quota_exceeded ? Cause::sessions_full : Cause::session_unavailable,
-                       {}, reason);
+    connection->visit.refuse(
+        reason == mqtt::ReasonCode::quota_exceeded ? Cause::sessions_full : Cause::session_unavailable, {}, reason);
   return pending.key;
 }
 
@@ -171,7 +171,7 @@ void SessionClaims::open_new(Connects::node_type node, bool ended_durable) {
   }
   if (!room.slot) {
     (context_.counters.*room.reached).add();
-    connection.refuse(Cause::sessions_full);
+    connection.visit.refuse(Cause::sessions_full);
     return settle(pending.key, kNoWorker);
   }
   Client& client = sessions_.add(make_session(pending), sessions_.new_uid());
@@ -380,7 +380,7 @@ size_t SessionClaims::remove(const port::SessionChoice& choice, const std::share
     pending.client_id = client->session->client_id();
     pending.owner = client->session->owner();
     pending.removal = done;
-    if (client->connection) client->connection->dismiss(Cause::session_removed);
+    if (client->connection) client->connection->visit.dismiss(Cause::session_removed);
     connect(connections_.next_id(), std::move(pending));
   }
   return keys.size();

@@ -29,7 +29,7 @@ void evict_clients(Worker& worker, uint64_t count) {
     if (connection->channel().open()) chosen.push_back(connection.get());
   }
   worker.context().counters.redirected.add(chosen.size());
-  for (ClientConnection* c : chosen) c->dismiss(Cause::redirected);
+  for (ClientConnection* c : chosen) c->visit.dismiss(Cause::redirected);
 }
 
 std::vector<ClientConnection*> connections_of(Worker& worker, const std::string& client_id) {
@@ -135,7 +135,7 @@ void SessionQuery::disconnect(const std::string& client_id, std::function<void(u
       [client_id](Worker& worker, const std::shared_ptr<void>&) {
         const auto open =
             connections_of(worker, client_id);  // first all of them, because a session may end with its connection
-        for (ClientConnection* c : open) c->dismiss(Cause::kicked);
+        for (ClientConnection* c : open) c->visit.dismiss(Cause::kicked);
         return open.size();
       },
       std::move(answer));

@@ -71,7 +71,7 @@ Client* Sessions::take_over(const std::string& key, const Successor& by) {
     context_.counters.takeovers.add();
     client->connection->visit.discarded = by.clean_start;
     const ByteView address = by.address.empty() ? ByteView("unknown") : ByteView(by.address);
-    client->connection->dismiss(Cause::session_taken_over, {{"new_address", address}});  // [MQTT-3.1.4-3]
+    client->connection->visit.dismiss(Cause::session_taken_over, {{"new_address", address}});  // [MQTT-3.1.4-3]
     client = context_.find_client(key);  // a session without expiry has ended with its connection
   }
   if (!client) return nullptr;

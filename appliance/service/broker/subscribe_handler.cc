@@ -30,7 +30,7 @@ void report_refusal(const ClientConnection& connection, ByteView filter, ReasonC
   Cause cause = early ? Cause::filter_exclusive : Cause::subscriptions_full;
   if (code == ReasonCode::not_authorized) cause = Cause::subscription_denied;
   if (code == ReasonCode::topic_filter_invalid) cause = Cause::filter_too_deep;
-  connection.report(cause, {{"filter", filter}});
+  connection.visit.report(cause, {{"filter", filter}});
 }
 
 }  // namespace
@@ -359,7 +359,7 @@ void SubscribeHandler::on(const ExclusiveRevoked& m) {
   const auto it = subscriptions.find("$exclusive/" + m.filter);
   if (it == subscriptions.end()) return;
   unsubscribe(*client, it);
-  if (client->connection) return client->connection->dismiss(Cause::exclusive_revoked, {{"filter", m.filter}});
+  if (client->connection) return client->connection->visit.dismiss(Cause::exclusive_revoked, {{"filter", m.filter}});
   report(context_, *client, Cause::exclusive_revoked, {{"filter", m.filter}});
 }
 

@@ -75,7 +75,7 @@ void close_gap(const SubscriptionGap& gap, WorkerContext& context, Connections& 
   context.turn_away(DropReason::peer_subscription_unknown, {gap.node, affected.uncounted});
   for (const uint64_t id : affected.connections)
     if (ClientConnection* const connection = connections.find(id))
-      connection->dismiss(Cause::messages_missed, {{"peer", gap.node}});
+      connection->visit.dismiss(Cause::messages_missed, {{"peer", gap.node}});
 }
 
 }  // namespace ph::broker

@@ -73,7 +73,7 @@ void Worker::dismiss_clients_with_wills() {
   for (const auto& [id, connection] : connections_.all()) {
     const Client* const client = connection->client;
     if (client && client->session->will() && !(context_.hub && client->durable))
-      connection->dismiss(Cause::server_shutting_down);
+      connection->visit.dismiss(Cause::server_shutting_down);
     // The other clients stay a moment longer, but after that their events would reach no subscriber and no route.
     ClientEvents& events = sessions_.client_events();
     events.publish(events.disconnected(*connection, {.reason = mqtt::ReasonCode::server_shutting_down}));
@@ -86,7 +86,7 @@ void Worker::stop() {
   ticker_->cancel();
   overload_.stop();
   sys_.stop();
-  for (const auto& [id, connection] : connections_.all()) connection->dismiss(Cause::server_shutting_down);
+  for (const auto& [id, connection] : connections_.all()) connection->visit.dismiss(Cause::server_shutting_down);
   sessions_.record_uptime();
   context_.mail.push();
 }
@@ -218,7 +218,7 @@ void Worker::on(const DiscardJournal& m) {
     // The successor publishes a stored will, so its client has to announce itself again.
     if (!client || client->session->uid() != 0 || client->durable || client->will.stored ||
         client->session->is_taking(1))
-      connection->dismiss(Cause::failed_over);
+      connection->visit.dismiss(Cause::failed_over);
   }
   std::vector<Client*> ended;
   for (const auto& [key, client] : context_.clients)
