@@ -175,7 +175,7 @@ Result<> Daemon::open_ports() {
     return std::make_unique<io::TlsSignatures>(std::move(tls));
   };
   ports_->kafka = &kafka_;
-  ports_->input_lanes = {nullptr, &input_lanes_.front(), &input_lanes_.back()};
+  ports_->input_lanes = {nullptr, &jobs_.input_lanes.front(), &jobs_.input_lanes.back()};
   ports_->shares = shares_.get();
   ports_->lock_on_share = [this](port::Strand& strand, const std::string& directory,
                                  const std::string& use) -> Result<> {
@@ -199,9 +199,9 @@ void Daemon::open_broker_ports() {
   for (unsigned i = 0; i < std::min(workers, clustered ? settings::kClusterWorkersMax : 64u); ++i)
     ports_->broker.workers.push_back(add_loop());
   if (clustered) ports_->broker.hub = add_loop();
-  jobs_ = std::make_unique<io::IoJobPool>(std::max(kHashThreadsMin, io::processor_count()), kHashesWaitingMax);
+  jobs_.hashes = std::make_unique<io::IoJobPool>(std::max(kHashThreadsMin, io::processor_count()), kHashesWaitingMax);
   compaction_ = std::make_unique<StoreCompaction>(*store_, loop_);
-  ports_->broker.jobs = jobs_.get();
+  ports_->broker.jobs = jobs_.hashes.get();
   ports_->broker.memory_bytes = ports_->machine.memory_bytes;
   log_info("broker_sized", {{"workers", ports_->broker.workers.size()}, {"memory_bytes", ports_->broker.memory_bytes}});
   ports_->broker.version = PH_VERSION;

@@ -120,8 +120,10 @@ class Daemon {
       std::make_shared<io::FleetTrust>([this] { loop_.post([this] { check_tls_peers(); }); });
   TlsContexts tls_;
   std::vector<std::unique_ptr<io::IoLoop>> worker_loops_;  // in a cluster, the last one is that of the hub
-  std::unique_ptr<io::IoJobPool> jobs_;                    // answers to the loops: it ends before they do
-  std::array<LazyJobs, 2> input_lanes_{LazyJobs(kInputJobsMax), LazyJobs(kInputJobsMax)};  // likewise
+  struct {
+    std::unique_ptr<io::IoJobPool> hashes;
+    std::array<LazyJobs, 2> input_lanes{LazyJobs(kInputJobsMax), LazyJobs(kInputJobsMax)};
+  } jobs_;  // they answer to the loops, so they end before these do
   std::unique_ptr<StoreCompaction> compaction_;
   std::unique_ptr<node::Assembly> assembly_;
   std::vector<std::thread> worker_threads_;

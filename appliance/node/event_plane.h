@@ -55,8 +55,7 @@ class EventPlane {
 
   /// Changes the settings of the running plane (commit.h). The commit only begins the change: see when_settled().
   /// Errors: file.*, net.*, agent.bad_pattern.
-  Result<Commit> prepare(const SettingsPtr& fresh, const BrokerSide& broker, EventTls tls,
-                         std::string queue_decisions = {});
+  Result<Commit> prepare(const SettingsPtr& fresh, const BrokerSide& broker, EventTls tls, std::string queue_decisions);
   /// Runs `done` when no change is under way, at once if there is none. After an error the plane has its previous
   /// settings.
   void when_settled(std::move_only_function<void(Result<>)> done);
