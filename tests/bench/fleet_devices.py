@@ -101,7 +101,8 @@ def main():
             devices.save_keys()
             key = (devices.shops.folder / "gateway-keys.csv").read_text().split(",")[-1].strip()
             results = {f"one shop with {options.large} devices": large_shop(devices, shop, options.large),
-                       f"{options.shops} more with {options.devices} each": many_shops(devices, key, options.shops, options.devices)}
+                       f"{options.shops} more with {options.devices} each":
+                       many_shops(devices, key, options.shops, options.devices)}
         finally:
             net.end()
     for title, rows in results.items():

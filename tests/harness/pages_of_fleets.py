@@ -116,7 +116,8 @@ def two_datacenters(reader, site):
     fra, sin = reader.on(fleet(site)), appliance(site, "sin")
     fra.run("posthouse fleet invite sin --fleet fleet-fra --datacenter sin.example:3706 --address fra.example:3706 | "
             "ssh admin@sin config apply --no-confirm")
-    fra.run("echo shop-1,berlin,fra.example:3706, >> fleet-fra/gateways.csv; posthouse fleet sign fleet-fra | ssh admin@fra fleet apply")
+    fra.run("echo shop-1,berlin,fra.example:3706, >> fleet-fra/gateways.csv")
+    fra.run("posthouse fleet sign fleet-fra | ssh admin@fra fleet apply")
     wait_for_output(sin, "posthouse fleet status gateways", "shop-1")
     assert "sin manages the fleet now" in reader.do("takeover sin")
     reader.until("takeover fra")

@@ -180,7 +180,9 @@ def test_queries_and_errors_as_scripts_expect_them(served):
     user = {"user_id": "alice", "password": "secret"}
     assert api.ask("GET", USERS + "/alice")[0] == 404
     assert api.ask("POST", USERS, user) == (201, api.get(USERS + "/alice"))
-    assert api.ask("POST", USERS, user) == (409, {"code": "ALREADY_EXISTS", "message": "user alice already exists"})
+    status, refusal = api.ask("POST", USERS, user)
+    assert refusal.pop("salt")  # with it, `users add` finds out whether the password is the same
+    assert (status, refusal) == (409, {"code": "ALREADY_EXISTS", "message": "user alice already exists"})
 
 
 def test_messages_reach_subscribers_retained_ones_and_events(served):

@@ -26,7 +26,8 @@ def event(watcher, name, change, node="gw"):
 def test_the_messages_have_the_fields_of_emqx(net, v):
     node = net.node("gw", listener=True).start()
     watcher, began = watch(node), int(time.time() * 1000)
-    Client(node.mqtt_port, v).connect("pump", keep_alive=60, user="eva", password="hush", props={"session_expiry": 90}).disconnect()
+    pump = Client(node.mqtt_port, v).connect("pump", keep_alive=60, user="eva", password="hush", props={"session_expiry": 90})
+    pump.disconnect()
     came, left = event(watcher, "pump", "connected"), event(watcher, "pump", "disconnected")
     common = {"clientid": "pump", "username": "eva", "ipaddress": "127.0.0.1", "sockport": node.mqtt_port, "protocol": "mqtt",
               "proto_name": "MQIsdp" if v == 3 else "MQTT", "proto_ver": v, "connected_at": came["ts"]}

@@ -25,6 +25,7 @@ STATUS = "/status"
 # The documents that a file reads: routes below /api/v5 with their requests and responses, or the sources that write a document
 # without a description, such as the lines of a stream. A file of FOLDERS without a row may read all routes.
 DOCUMENTS = {
+    "cli/access.cc": [ALL, "service/admin/access_api.cc"],
     "cli/alarms.cc": ["/alarms*"],
     "cli/backup.cc": ["cli/backup*.cc", "host/archive/*.cc", "host/revisions/config_change.cc"],
     "cli/backup_actions.cc": ["cli/backup.cc"],
@@ -36,7 +37,7 @@ DOCUMENTS = {
     "cli/fleet_actions.cc": ["/fleet/actions"],
     "cli/fleet_enrolment.cc": ["/fleet/invitations*", "/fleet/certificates*"],
     "cli/fleet_rollouts.cc": ["/alarms", "/fleet/gateways", "/fleet/keys", "/fleet/preview", "/fleet/rollouts*", "/fleet/self"],
-    "cli/fleet_setup.cc": ["/configs/document", "/fleet/gateways"],
+    "cli/fleet_setup.cc": ["/configs/document", "/fleet/gateways", "io/tls/pki_files.cc"],
     "cli/import.cc": ["/authentication/*", "/authorization/*"],
     "cli/maintenance.cc": [STATUS, "cli/maintenance.cc"],
     "cli/path_audit.cc": ["/audit/path*"],
@@ -50,7 +51,7 @@ DOCUMENTS = {
     "cli/upgrade.cc": ["/upgrade*"],
     "cli/upstream.cc": [STATUS, "cli/upstream.cc"],
     "host/fleet/action_effects.cc": ["/logs"],
-    "host/fleet/request_line.cc": [STATUS, "/clients", "/listeners", "/upgrade"],
+    "host/fleet/request_line.cc": [STATUS, "/clients", "/listeners", "/upgrade", "/fleet/takeover"],
     "host/revisions/cluster_change.cc": ["/configs/*", "service/admin/error_json.cc"],
     "host/revisions/queues.cc": [STATUS],
     "host/system/reset.cc": [STATUS],

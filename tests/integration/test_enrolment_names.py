@@ -130,7 +130,9 @@ def test_the_invitation_of_a_datacenter_extends_the_template_once(net):
         assert invite(name, f"{name}.example:3706").returncode == 0
     tables = tomllib.loads(template.read_text())
     assert [sorted(route["to"]) for route in tables["route"]] == [["ams", "datacenter", "sin"]] * 3
-    assert [one["name"] for one in tables["upstream"] if "subscribe" not in one] == ["sin", "ams"]
+    # An appended [[upstream.subscribe]] belongs to the last one.
+    assert [(one["name"], "subscribe" in one) for one in tables["upstream"]] == [
+        ("ams", False), ("sin", False), ("datacenter", True)]
     assert template.read_text().count("# ") == before.count("# ") and not list(keys.glob("authority/sin.*"))
 
     unusual = before.replace('to = ["datacenter"]', 'to = [{ upstream = "datacenter" }]', 1)

@@ -95,19 +95,19 @@ def test_the_list_has_presence_and_the_shops_that_lack_a_change(shops, devices):
     press.drop()
     devices.wait("shop-1/press", state="offline", reason="tcp_closed", overdue=True)
     wait_until(lambda: devices.overdue() == ['{gateway="shop-1"} 1'], 30, devices.overdue)
-    assert list(devices.rows("--state", "overdue")) == ["shop-1/press"]
+    assert list(devices.rows("--state", "overdue")) == ["shop-1/press"]  # once
     since = devices.rows()["shop-1/press"]["since_at"]
 
     shop.kill()
     fridge.drop()
     devices.revoke("shop-1", "sleeper")
     devices.wait("shop-1/fridge", state="unknown", since_at=None, pending=False)
-    assert list(devices.rows("--state", "pending")) == ["shop-1/sleeper"] and devices.overdue() == []
+    assert list(devices.rows("--state", "pending")) == ["shop-1/sleeper"] and devices.overdue() == []  # once
     shop.start()
     devices.wait("shop-1/fridge", state="offline", reason="gateway_restarted")
     devices.wait("shop-1/sleeper", state="revoked", pending=False)
     devices.wait("shop-1/press", reason="tcp_closed", since_at=since)
-    assert "tcp_closed" in run(manager, "fleet", "devices", "list").stdout
+    assert "tcp_closed" in run(manager, "fleet", "devices", "list").stdout  # once
 
 
 def test_an_import_leaves_no_secret_in_the_datacenter_and_reaches_a_replaced_gateway(shops, devices, tmp_path):
@@ -117,8 +117,8 @@ def test_an_import_leaves_no_secret_in_the_datacenter_and_reaches_a_replaced_gat
     hashed = (tmp_path / "users").read_text().strip().split(":")[1]
     table = ("Gateway;Name;Credential;Password;Password hash\nshop-1;press;;;\nshop-1;till;;of the till;\n"
              f"shop-1;scale;;;{hashed}\n" + "".join(f"shop-1;tag-{number};password;;\n" for number in range(1200)))
-    for wrong, text in (("Password;", "Pasword;"), "pasword"), (("shop-1;till", "shop-9;till"), "shop-9"), (("till;", "press;"), "twice"), \
-            (("press;;", "press;Key;"), "Key"):
+    for *wrong, text in (("Password;", "Pasword;", "pasword"), ("shop-1;till", "shop-9;till", "shop-9"),
+                         ("till;", "press;", "twice"), ("press;;", "press;Key;", "Key")):
         refused = devices.sign("import", text=table.replace(*wrong, 1))
         assert refused.returncode == 2 and text in refused.stderr and not devices.folder.exists(), refused
     assert devices.apply("import", text=table)["added"] == 1203

@@ -44,7 +44,7 @@ def test_bash_completes_verbs_options_and_values(program, tmp_path):
     assert sorted(complete("")) == sorted(verbs(program))
     assert complete("pki", "is") == ["issue"]
     assert complete("pki", "issue", "--role", "") == ["node", "client"]
-    assert complete("pki", "issue", "--role", "node", "--r") == ["--role"]
+    assert complete("pki", "issue", "--role", "node", "--r") == ["--role", "--replace"]
     assert complete("dead-letter", "l") == ["list"]
     assert complete("users", "rm", "--j") == ["--json"], "aliases have the options of their command"
     assert complete("run", "-c", "") == [], "bash then completes names of files"

@@ -188,7 +188,8 @@ def test_a_change_of_the_authority_waits_for_an_absent_gateway(shops, net):
 
     def renew(authority):
         request = run(manager, "pki", "request", "--renew").stdout
-        signed = subprocess.run([net.program, "pki", "sign", authority], input=request, capture_output=True, text=True, check=True)
+        signed = subprocess.run([net.program, "pki", "sign", authority], input=request, capture_output=True, text=True,
+                                check=True)
         return run(manager, "pki", "install", text=signed.stdout + both)
     assert renew(shops.pki.folder).returncode == 0
     refused = renew(other)

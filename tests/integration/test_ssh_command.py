@@ -53,7 +53,7 @@ def test_environment_of_the_client_is_not_passed_on(program, tmp_path):
 
 
 # These commands use the keys of an authority, which stay on the operator's machine.
-AT_THE_OPERATOR = ("pki init", "pki issue", "pki list", "pki revoke", "pki sign", "fleet init")
+AT_THE_OPERATOR = ("fleet takeover", "pki init", "pki issue", "pki list", "pki revoke", "pki sign", "fleet init")
 NEEDS_A_SHELL = re.compile(
     r"systemctl|journalctl|\.service|chmod|chgrp|kernel's log|net\.core|[Ii]nstall the package|\breload\b|"
     r"[Ss]top (the node|it)\b|\brestart\b(?!-node)|(?:[Rr]emove|[Dd]elete|[Mm]ove|restore) (the|its) (director|file|entry)|"

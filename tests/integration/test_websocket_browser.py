@@ -40,7 +40,7 @@ def authority(program, tmp_path):
 @pytest.mark.skipif(not installed(), reason="needs the program and `tools/dev install browser`")
 def test_chromium_connects_with_and_without_the_path(net, authority):
     default, own_path = start(net, authority, {}, {"path": "/x"})
-    expected = {f"{default}/mqtt": "echo", f"{default}": "echo", f"{default}/other": "closed",
+    expected = {f"{default}/mqtt": "echo", f"{default}": "echo", f"{default}/other": "echo",
                 f"{own_path}/x": "echo", f"{own_path}": "closed"}
     urls = [f"wss://127.0.0.1:{end}" for end in expected]
     command = ["node", TESTS / "harness/browser_mqtt.js", shutil.which("chromium"), *urls]

@@ -24,7 +24,7 @@ def files_of(shop, device="press-1"):
 
 
 def login_at(shop, device="press-1", of=None):
-    return "-h {shop}.example -p 8883 --cafile {ca} --cert {cert} --key {key} -q 1".format(shop=shop, **files_of(of or shop, device))
+    return f"-h {shop}.example -p 8883 -q 1 " + "--cafile {ca} --cert {cert} --key {key}".format(**files_of(of or shop, device))
 
 
 @pytest.fixture
@@ -110,7 +110,7 @@ class Job:
             wait_until(lambda: len(self.stored("sin", "sparkplug")) == before + 2 * len(BIRTH), 60, "the archive", step=0.5)
 
     def check_rules(self):
-        """A device has only its own topics, and nobody in the shop sends commands."""
+        """A device has only its own topics, and no client in the shop sends commands."""
         login = login_at("shop-1") + " -V 5"
         for topic in ("commands/press-1/door", "sensors/press-2/hall", "spBv1.0/shop-1/NCMD/press-1",
                       "spBv1.0/shop-1/NDATA/press-2"):
@@ -132,7 +132,8 @@ class Job:
         assert re.findall(r"does not grant (\S+),", shown) == ["doors/#"]
 
     def add_device(self, shop, device="press-1", manager="fra", user="root"):
-        self.operator.run(f"posthouse fleet devices add fleet-fra {shop} {device} | ssh {user}@{manager} posthouse fleet devices apply")
+        self.operator.run(f"posthouse fleet devices add fleet-fra {shop} {device} | "
+                          f"ssh {user}@{manager} posthouse fleet devices apply")
 
     def admits(self, login):
         return self.operator.attempt(f"mosquitto_pub {login} -t local/test -n").returncode == 0
@@ -338,7 +339,8 @@ class SecondWeek(Job):
         return int(self.site[name].attempt("posthouse events read messages | grep -c sensors/bulk").stdout)
 
     def fill_the_queue_for_fra(self):
-        self.site["shop-1"].run(f"head -c {self.BULK * 6000} /dev/urandom | base64 -w 8000 | mosquitto_pub -q 1 -t sensors/bulk -l")
+        self.site["shop-1"].run(f"head -c {self.BULK * 6000} /dev/urandom | base64 -w 8000 | "
+                                "mosquitto_pub -q 1 -t sensors/bulk -l")
         self.wait_for(lambda: self.bulk_at("sin"), self.BULK)
 
     def send_a_plan(self):
@@ -393,8 +395,9 @@ def test_the_second_week(site):
     job.power("sin", "start")
     job.check_stands_by("sin")
     job.check_traffic("third")
-    # The commands that fra has taken while it stood by were dropped, which is the only loss that nobody has chosen.
+    # The commands that fra has taken while it stood by were dropped.
     site["fra"].run("posthouse alarms resolve commands_dropped")
+    site["shop-1"].run("posthouse alarms resolve mqtt_publish_refused")  # the bulk exceeds its spool, and was repeated
     for name in DATACENTERS:
         job.wait_for(lambda name=name: site[name].attempt("posthouse audit --path").returncode, 0)
     job.check_no_alarms()
@@ -417,7 +420,7 @@ def test_no_revocation_is_forgotten_in_takeovers(site):
     site["fra"].run("ip route flush type blackhole")
     job.check_stands_by("fra")
 
-    # Only sin knows these changes, and it is off when fra takes over.
+    # Only sin has these changes, and it is off when fra takes over.
     job.power("shop-2", "stop")
     job.power("fra", "stop")
     site["sin"].run("posthouse fleet devices revoke shop-2 stolen")

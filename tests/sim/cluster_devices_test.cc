@@ -1,5 +1,5 @@
 // The devices of a fleet in the simulator: two datacenters and three shops, with the product's desk, member, tables,
-// users and bans. The operator and the links are models. The checks use only logins, and what the list has shown.
+// users and bans. The operator and the links are models. The checks use only logins, and the rows of the list.
 #include <gtest/gtest.h>
 
 #include <array>
@@ -275,7 +275,7 @@ TEST(DeviceSeeds, a_revoked_credential_never_works_again_at_a_shop_that_has_lear
     for (auto& member : sim.members) member.cut = false;
     sim.world.run_for(30s);
     for (const DeviceSim::Credential& one : sim.credentials) ended += one.ended ? 1 : 0;
-    // Whatever the datacenters have lost, each further change arrives within 10 s, and the list says so.
+    // After any loss in the datacenters, each further change arrives within 10 s, and the list shows it.
     for (size_t shop = DeviceSim::kDatacenters; shop < DeviceSim::kNodes; ++shop) {
       for (const char* name : {"device-0", "device-1", "device-2"}) sim.revoke(shop, name);
       const size_t fresh = sim.make(shop, "device-0", seed % 3 == 0);

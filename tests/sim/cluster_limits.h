@@ -18,7 +18,7 @@ struct Limit {
 using Excuse = const Limit*;
 
 namespace limit {
-inline constexpr Limit kNodeAway{"node away", "docs/cluster.md", "is unavailable while its node is away"};
+inline constexpr Limit kNodeAway{"node away", "docs/limits.md", "is unavailable while its node is away"};
 inline constexpr Limit kDisk{"own disk", "broker/docs/durability.md", "meanwhile nothing is acknowledged"};
 inline constexpr Limit kNoQuorum{"no quorum or required replica", "replica/docs/README.md",
                                  "acknowledgements for durable sessions wait"};
@@ -79,7 +79,7 @@ inline constexpr Limit kLaterConnect{"will after a later CONNECT", "docs/cluster
                                      "A will is discarded if its client has connected again"};
 inline constexpr Limit kNewWill{"will not stored yet", "broker/docs/durability.md",
                                 "CONNACK does not wait for the will"};
-inline constexpr Limit kRetainedClocks{"clocks of retained messages", "docs/cluster.md",
+inline constexpr Limit kRetainedClocks{"clocks of retained messages", "docs/limits.md",
                                        "The wall clocks decide between concurrent CONNECTs and retained messages"};
 }  // namespace limit
 
