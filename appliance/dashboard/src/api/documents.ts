@@ -321,7 +321,7 @@ export type GatewayDevice = {
   gateway: string;
   name: string;
   credential: string | null;
-  state: string;
+  state: "online" | "offline" | "unknown" | "revoked";
   since_at: string | null;
   reason: string | null;
   overdue: boolean;
