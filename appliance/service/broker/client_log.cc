@@ -35,9 +35,9 @@ bool has_room(Instant full_at, ClientLog::Rate rate, bool half, Instant now) {
 /// others. The lines about a subscription also come for offline sessions, which are known by their id.
 std::vector<LogField> fields_of(const CauseKind& kind, ClientLog::Subject who, Notes notes) {
   std::vector<LogField> fields{{"address", who.address}, {"client_id", beginning(who.client_id, kLoggedTextMax)}};
-  if (kind.event.starts_with("subscription_")) std::swap(fields[0], fields[1]);
   for (const Note& note : notes)
     if (note.key != "reason" && note.key != "detail") fields.emplace_back(note.key, beginning(note.value, kNoteMax));
+  if (kind.event.starts_with("subscription_")) std::ranges::rotate(fields, fields.begin() + 1);
   fields.emplace_back("reason", value_of(notes, "reason", kind.reason));
   if (const ByteView detail = value_of(notes, "detail", kind.detail); !detail.empty())
     fields.emplace_back("detail", beginning(detail, kNoteMax));
