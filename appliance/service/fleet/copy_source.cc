@@ -27,6 +27,7 @@ void add_upstream_names(const Document& document, std::set<std::string>& to) {
 
 }  // namespace
 
+constinit const ByteView kFleetRows = ByteView(stored::prefix("fleet_enrolment")).substr(0, 4);
 constinit const char* const kManagerPrefix = stored::prefix("fleet_manager");
 
 ManagerRow latest_manager(const table::TableStore& tables) {

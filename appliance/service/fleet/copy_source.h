@@ -13,14 +13,13 @@
 #include <string>
 #include <vector>
 
-#include "base/stored_records.h"
 #include "core/fleet/takeover.h"
 #include "port/loop.h"
 #include "service/fleet/records.h"
 
 namespace ph::fleet {
 
-inline constexpr ByteView kFleetRows = ByteView(stored::prefix("fleet_enrolment")).substr(0, 4);
+extern const ByteView kFleetRows;
 /// x/f/managers/<name> is a ManagerRow.
 extern const char* const kManagerPrefix;
 
