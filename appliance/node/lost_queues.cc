@@ -131,6 +131,11 @@ void LostQueues::drop() {
   if (stopped_ || events_.changing() || taken_.empty()) return;
   const uint64_t most = bytes_max(taken_);
   for (port::EventSource* source : taken_) {
+    // The link gets its sources back only with the next tick.
+    const auto has_returned = [&](const relay::Upstream* link) {
+      return link->name() == source->target() && link->connected();
+    };
+    if (std::ranges::any_of(events_.targets().links(), has_returned)) continue;
     int drops = 0;
     while (drops < kDropsOfTurn && must_drop(*source, most) && drop_oldest_batch(*source)) ++drops;
     if (drops == kDropsOfTurn) drop_soon();

@@ -394,6 +394,8 @@ def test_the_second_week(site):
     job.wait_for(lambda: job.dropped("all", "sin"), 1)
     job.power("sin", "start")
     job.check_stands_by("sin")
+    for shop in SHOPS:
+        job.wait_for(lambda shop=shop: "upstream_unreachable" in site[shop].attempt("posthouse status").stdout, False)
     job.check_traffic("third")
     # The commands that fra has taken while it stood by were dropped.
     site["fra"].run("posthouse alarms resolve commands_dropped")
