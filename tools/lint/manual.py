@@ -34,13 +34,13 @@ class Names:
     def __init__(self, root: pathlib.Path) -> None:
         self.flags: dict[str, set[str]] = {}
         for section in (root / COMMANDS).read_text().split("\n### posthouse ")[1:]:
-            verb = " ".join(re.findall(r"(?<!\S)[a-z][a-z-]*(?!\S)", section.partition("\n")[0])[:3])
-            self.flags[verb] = set(re.findall(r"--[a-z][a-z-]*", section)) | COMMON_FLAGS
+            verb = " ".join(re.findall(r"(?<!\S)[a-z][a-z-]*(?!\S)", section.partition("\n")[0])[:2])
+            self.flags.setdefault(verb, set(COMMON_FLAGS)).update(re.findall(r"--[a-z][a-z-]*", section))
         self.keys = formats.keys_in((root / formats.REFERENCE).read_text())
 
     def command_fault(self, line: str) -> str:
         words = line.split()
-        verb = next((one for one in (" ".join(words[:count]) for count in (3, 2, 1)) if one in self.flags), "")
+        verb = next((one for one in (" ".join(words[:2]), words[0]) if one in self.flags), "")
         if verb:
             unknown = [flag for flag in re.findall(r"(?<!\S)--[a-z][a-z-]*", line) if flag not in self.flags[verb]]
             return f"`posthouse {verb}` has no flag {unknown[0]}" if unknown else ""
