@@ -1,9 +1,9 @@
 #include "io/fiber.h"
 
-#include <signal.h>
 #include <sys/mman.h>
 #include <ucontext.h>
 
+#include <csignal>
 #include <utility>
 
 #include "base/result.h"

@@ -48,7 +48,7 @@ struct Machine {
   bool cut = false;
   uint64_t learnt = 0;  // the highest serial that it has followed, and has had the time to store
   size_t obeyed = SIZE_MAX;
-  std::unique_ptr<Run> run;  // null: it is off
+  std::shared_ptr<Run> run;  // null: it is off
 };
 
 struct Site {
@@ -209,7 +209,7 @@ class Week : public Site {
  private:
   using Rows = std::map<std::string, std::string>;
 
-  void start(size_t node) { machines.at(node).run = std::make_unique<Run>(*this, node); }
+  void start(size_t node) { machines.at(node).run = std::make_shared<Run>(*this, node); }
   void crash(Machine& machine) {
     machine.run.reset();
     machine.disk.cut_power(world.random());

@@ -13,7 +13,8 @@ void Presence::connected(const std::string& user, bool is_device, Instant now) {
 
 void Presence::disconnected(const std::string& user, bool is_device, std::string reason, Instant now) {
   const auto found = seen_.find(user);
-  if (found == seen_.end() || found->second.connections == 0 || --found->second.connections > 0) return;
+  if (found == seen_.end() || found->second.connections == 0) return;
+  if (--found->second.connections > 0) return;
   if (!is_device) {
     seen_.erase(found);
     return;

@@ -20,7 +20,7 @@ constexpr size_t kLeftBehindShown = 20;
 /// Returns the authority of the node's present certificate, which each gateway that can connect today trusts.
 std::string authority_in_use(const io::PkiPlace& place) {
   constexpr std::string_view kBegin = "-----BEGIN";
-  const std::string all = io::certificates_pem(place.ca).value_or("");
+  std::string all = io::certificates_pem(place.ca).value_or("");
   const auto own = io::certificate_facts(io::certificates_pem(place.certificate).value_or(""));
   for (size_t at = all.find(kBegin); own && at != std::string::npos;) {
     const size_t next = all.find(kBegin, at + 1);

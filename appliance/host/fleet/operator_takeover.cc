@@ -37,7 +37,7 @@ Result<std::vector<TakeoverLine>> read_takeovers(const std::string& file) {
     if (line.find_first_not_of(" \r") == std::string::npos) continue;
     TakeoverLine& one = out.emplace_back();
     if (!(std::istringstream(line) >> one.serial >> one.manager >> one.digest) || !is_name(one.manager))
-      return fail(fleet::kBadTakeover, file + " has a damaged line: " + line);
+      return fail(fleet::kBadTakeover, fmt::format("{} has a damaged line: {}", file, line));
   }
   std::ranges::sort(out, {}, &TakeoverLine::serial);
   return out;

@@ -49,7 +49,7 @@ Result<std::string> without_removed(const PlannedConfig& config, const std::stri
     return list.empty() ||
            !io::forgotten_revocations(path_beside(config, list), path_beside(config, later_list), {}).serials.empty();
   };
-  const std::string revoking = settings::keep_revocations(text, later, revokes_more).text;
+  std::string revoking = settings::keep_revocations(text, later, revokes_more).text;
   if (credentials.empty()) return revoking;
   PH_ASSIGN(const std::string random, io::new_private_key());
   const auto write = [&config](const std::string&, const std::string& lines) -> Result<std::string> {
