@@ -9,6 +9,7 @@
 #include "core/fleet/action.h"
 #include "core/settings/address.h"
 #include "service/admin/columns.h"
+#include "service/admin/error_json.h"
 #include "service/fleet/api.h"
 #include "service/fleet/api_parts.h"
 #include "service/fleet/course_rows.h"
