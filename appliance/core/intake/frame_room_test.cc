@@ -121,10 +121,12 @@ TEST(FrameRoom, any_crowd_stays_within_the_bound_and_small_frames_pass) {
     Sources sources;
     for (uint64_t kinds = 1 + random.below(4); kinds > 0; --kinds) {
       const size_t size = kMega + random.below(15 * kMega);
-      sources.add(1 + random.below(40), {.size = size,
-                                         .rate = 10'000UL << random.below(12),
-                                         .burst = random.below(2) * random.below(size),
-                                         .stalls_at = random.below(2) == 0 ? SIZE_MAX : random.below(size)});
+      // One draw in each statement: compilers order the draws of one expression differently, and get other crowds.
+      Source source{.size = size, .rate = 10'000UL << random.below(12)};
+      source.burst = random.below(2);
+      source.burst *= random.below(size);
+      if (random.below(2) != 0) source.stalls_at = random.below(size);
+      sources.add(1 + random.below(40), source);
     }
     const size_t small = sources.add(1, {.size = 300'000, .rate = kMega});
     const size_t large = sources.add(1, {.size = 2 * kMega, .rate = 10 * kMega});
