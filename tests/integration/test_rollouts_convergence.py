@@ -1,6 +1,7 @@
 """After an operator's accidents, each gateway reaches its desired state or shows the difference, and no event is lost."""
 import shutil
 import subprocess
+import time
 
 from harness import fleet, levels, managed, readers
 from harness.fleet_verbs import must, run
@@ -14,6 +15,11 @@ MASK = "[[route.filter]]\nmask = '\\d{16}'\n"
 
 def archive_at(address, keys=""):
     return f'[[upstream]]\nname = "archive"\naddresses = ["{address}"]\n{keys}'
+
+
+def is_connected(gateway):
+    upstreams = (gateway.status_or_none() or {}).get("upstreams", [])
+    return any(one["name"] == "datacenter" and one["receivers"][0]["state"] == "ready" for one in upstreams)
 
 
 def nowhere(shops):
@@ -125,6 +131,29 @@ def test_a_fault_during_the_soak_time_reverts_also_after_the_plan_was_signed_aga
     assert "upstream archive is unreachable" in shops.wait_phases("reverted")["detail"]
     till.check()
     wait_differences(shops, "shop-1")
+
+
+def test_outages_of_the_manager_do_not_restart_the_time_of_a_fault(shops):
+    """The manager never answers for as long as `confirm` at a time."""
+    till = Till(shops)
+    archive = shops.add_relay("relay-archive").start()
+    till.plan(till.to_archive(archive.link), "soaking", soak=None, confirm="12s")
+    archive.stop()
+    log = till.gateway.folder / "agent.log"
+
+    def is_reverted():
+        return till.gateway.config_path.read_text() == till.good
+
+    def reverts_between_outages():
+        delays = log.read_text().count("plan_delayed")
+        shops.manager.stop()
+        wait_until(lambda: log.read_text().count("plan_delayed") > delays or is_reverted(), 60, log.read_text, step=0.2)
+        shops.manager.start()
+        wait_until(lambda: is_connected(till.gateway), 90, till.gateway.log, step=0.2)
+        time.sleep(5)
+        return is_reverted()
+    wait_until(reverts_between_outages, 120, log.read_text)
+    assert "is unreachable" in shops.wait_phases("reverted")["detail"]
 
 
 def test_a_target_that_connects_but_refuses_the_events_reverts(shops, net):

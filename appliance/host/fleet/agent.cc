@@ -115,7 +115,7 @@ Result<> FleetAgent::enter(Phase phase, std::string detail) {
     log_info("plan_advanced", {{"serial", state_.plan.serial}, {"phase", name_of(phase)}, {"detail", detail}});
     news_ = true;
     soak_end_.reset();
-    fault_since_.reset();
+    fault_ = {};
   }
   state_.phase = phase;
   state_.detail = std::move(detail);
@@ -224,8 +224,9 @@ Result<fleet::Orders> FleetAgent::report(fleet::Progress progress) {
   progress.holdings = peer::pack(holdings);
   progress.unchanged = progress.phase == Phase::done && state_.unchanged;
   auto orders = line_.report(std::move(progress));
-  // The configuration has reached a manager before, so this is an outage, which is no reason for a revert.
-  if (!orders) fault_since_.reset();
+  // The configuration has reached a manager before, so this is an outage, which is no reason for a revert. But
+  // the time that a fault has lasted so far still counts, or a bad plan would stay for ever on an unreliable link.
+  if (!orders) fault_.seen_at.reset();
   return orders;
 }
 
@@ -387,15 +388,15 @@ Result<> FleetAgent::soak() {
   const std::string fault = fault_of_change(health);
   state_.detail = fault.empty() ? skipped_update(system_, state_.plan) : fault;
   if (fault.empty()) {
-    fault_since_.reset();
+    fault_ = {};
     if (now < *soak_end_) return {};
     if (const std::string quiet = fleet::unverified_entrances(state_.before, without_moved_clients(config_, health));
         !quiet.empty())
       state_.detail += (state_.detail.empty() ? "" : "; ") + quiet;
     return finish();
   }
-  if (!fault_since_) fault_since_ = now;
-  if (now < *fault_since_ + milliseconds(state_.plan.confirm_ms)) return {};
+  fault_.lasted += now - std::exchange(fault_.seen_at, now).value_or(now);
+  if (fault_.lasted < milliseconds(state_.plan.confirm_ms)) return {};
   state_.trial_failure = fault;
   return enter(Phase::soaking, fault);
 }

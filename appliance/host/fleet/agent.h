@@ -73,7 +73,10 @@ class FleetAgent {
   ActionRunner actions_;
   std::optional<fleet::Progress> rejected_;  // an offer that accept_plan() has refused
   std::optional<Instant> soak_end_;
-  std::optional<Instant> fault_since_;  // during the soak time
+  struct FaultClock {
+    Duration lasted{};
+    std::optional<Instant> seen_at;  // nullopt: the clock is paused
+  } fault_;                          // during the soak time
   Instant permitted_at_{};
   bool damaged_ = false;  // the last download
   bool news_ = false;     // the manager lacks the present state
