@@ -58,7 +58,7 @@ std::string read_options(const host::HelperRequest& request, host::ChangeOptions
   out.base = number_argument(request, "base");
   out.queues = {list_argument(request, "moves"), list_argument(request, "drops")};
   out.restore_credentials = request.flag("restore_credentials");
-  out.refuses_absent_addresses = request.action == "config-apply" && !request.flag("force");
+  out.refuses_absent_places = request.action == "config-apply" && !request.flag("force");
   return read_confirm(request.text("confirm"), out);
 }
 

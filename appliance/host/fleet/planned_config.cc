@@ -20,6 +20,7 @@
 #include "host/revisions/revert_timer.h"
 #include "host/update/update_file.h"
 #include "io/api_socket.h"
+#include "io/appliance_paths.h"
 #include "io/clock.h"
 #include "io/cluster_keys_file.h"
 #include "io/config_file.h"
@@ -139,6 +140,8 @@ Result<std::string> PlannedConfig::render(const fleet::Plan& plan, const Request
   // The plan that has updated this gateway was signed by the previous release, and has the template that is in use.
   if (planned == text) settings::tolerate_unsafe(checked);
   PH_TRY(without_errors(checked.diagnostics));
+  if (const auto absent = io::impossible_directories(planned, text); !absent.empty())
+    return fail(fleet::kBadPlan, absent.front().message + "; " + absent.front().hint);
   if (checked.settings->node.name != settings.node.name) return fail(fleet::kBadPlan, "the plan would rename the node");
   return planned;
 }

@@ -200,7 +200,7 @@ HelperAnswer ClusterChange::apply_both(const std::string& text, const ChangeOpti
   HelperAnswer file = file_.apply(text, {.confirm = options.confirm.value_or(kStartGuard),
                                          .queues = file_applies ? options.queues : QueueDecision{},
                                          .files = options.files,
-                                         .refuses_absent_addresses = options.refuses_absent_addresses});
+                                         .refuses_absent_places = options.refuses_absent_places});
   if (file.exit != 0) return file;
   if (const auto node = find_node({text})) socket_ = node->socket;
   for (const Instant until = io::steady_now() + kRejoinMax; io::steady_now() < until;

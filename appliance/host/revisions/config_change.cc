@@ -30,6 +30,7 @@
 #include "host/revisions/stored_credentials.h"
 #include "host/revisions/version_change.h"
 #include "io/api_client.h"
+#include "io/appliance_paths.h"
 #include "io/clock.h"
 #include "io/cluster_keys_file.h"
 #include "io/config_file.h"
@@ -369,9 +370,12 @@ HelperAnswer ConfigChange::change(RevisionLog& log, const std::string& text, con
       (!options.files.empty() || settings::sections_of(text, "system") != settings::sections_of(next.before, "system"));
   const auto fresh = check(text, directory_, next.files, next.warnings, stays || options.reverts);
   if (!fresh) return refusal(kInvalid, next.warnings);
-  if (const std::string absent = options.refuses_absent_addresses ? absent_addresses(next.before, text) : "";
-      !absent.empty())
-    return refusal(kInvalid, next.warnings + absent);
+  if (options.refuses_absent_places) {
+    const settings::Outcome directories{.diagnostics = io::impossible_directories(text, next.before)};
+    if (const std::string absent = directories.to_string("posthouse.toml") + absent_addresses(next.before, text);
+        !absent.empty())
+      return refusal(kInvalid, next.warnings + absent);
+  }
   next.warnings += unused_file_warnings(next.before, text, next.files, directory_);
   next.after = without_removed_admins(text, next.warnings);
   if (next.after == next.before && next.after == file && next.files.empty()) return keep(log, next);

@@ -46,10 +46,10 @@ struct ChangeOptions {
   std::optional<uint64_t> base;     // refuse unless this revision is the current one
   std::optional<Duration> confirm;  // take the change back after this time; nullopt: keep it
   QueueDecision queues;
-  FileSet files{};                        // change together with the text
-  bool restore_credentials = false;       // a rollback also restores removed users and keys
-  std::string origin{};                   // of apply() and apply_files() in the history, if it is not `config`
-  bool refuses_absent_addresses = false;  // that the text adds; a listener would wait for them
+  FileSet files{};                     // change together with the text
+  bool restore_credentials = false;    // a rollback also restores removed users and keys
+  std::string origin{};                // of apply() and apply_files() in the history, if it is not `config`
+  bool refuses_absent_places = false;  // addresses and directories that the text adds; the node would wait for them
   // For changes without an operator at the node; see successors():
   bool move_queued = false;    // in place of `queues`
   bool return_queued = false;  // a revert moves the events that wait for the new targets
