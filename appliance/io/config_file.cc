@@ -5,6 +5,8 @@
 #include <algorithm>
 
 #include "core/settings/document.h"
+#include "core/settings/fleet_template.h"
+#include "io/appliance_paths.h"
 #include "io/config_files.h"
 #include "io/config_places.h"
 #include "io/container_paths.h"
@@ -68,9 +70,17 @@ bool is_appliance() {
   return access("/usr/lib/posthouse/appliance", F_OK) == 0;
 }
 
-Result<settings::Outcome> checked_config(const std::string& path) {
-  PH_ASSIGN(const std::string text, read_text(path, settings::kDocumentMax));
+Result<settings::Outcome> checked_config(const std::string& path, Result<std::string> (*complete)(std::string)) {
+  PH_ASSIGN(std::string text, read_text(path, settings::kDocumentMax));
+  if (complete) {
+    PH_ASSIGN(text, complete(std::move(text)));
+  }
   settings::Outcome outcome = settings::parse(text, host_name());
+  if (!outcome.settings && settings::has_template_marks(text)) return settings::check_template(text);
+  for (settings::Diagnostic& d : impossible_directories(text)) {
+    std::erase_if(outcome.places, [&](const settings::NamedPlace& named) { return named.place == d.place; });
+    outcome.diagnostics.push_back(std::move(d));
+  }
   check_files(outcome);
   check_places(outcome);
   check_container_paths(outcome);

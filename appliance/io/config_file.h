@@ -29,7 +29,9 @@ settings::Outcome parse_config_with_files(const std::string& text);
 /// outcome.
 Result<settings::Outcome> load_config(const std::string& path);
 
-/// The same, with the files, directories and addresses that the configuration names.
-Result<settings::Outcome> checked_config(const std::string& path);
+/// The same, with the files, directories and addresses that the configuration names. A template of a plan is checked
+/// without them. `complete` returns the whole configuration for the text of the file.
+Result<settings::Outcome> checked_config(const std::string& path,
+                                         Result<std::string> (*complete)(std::string) = nullptr);
 
 }  // namespace ph::io

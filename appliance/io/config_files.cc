@@ -13,6 +13,7 @@
 #include "core/security/jwt.h"
 #include "core/security/password.h"
 #include "core/security/psk.h"
+#include "core/settings/secrets.h"
 #include "io/clock.h"
 #include "io/config_file.h"
 #include "io/fleet_issuer.h"
@@ -90,7 +91,10 @@ class FileCheck {
                                         true});
   }
   void fleet(settings::Fleet from) {
-    if (from.manager && !secret_text(from.manager->issuer_key)) from.manager.reset();  // readable() has reported it
+    // readable() has reported a missing key. One that `config export` has left out is that of the running node.
+    if (from.manager &&
+        secret_text(from.manager->issuer_key).value_or(std::string(settings::kSecretMark)) == settings::kSecretMark)
+      from.manager.reset();
     if (const auto read = read_issuer(from); !read) add(Severity::error, {}, read.error().detail);
   }
   /// Peers of the link protocol refuse a node if its name is not the common name of its certificate.

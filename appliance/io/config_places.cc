@@ -1,11 +1,13 @@
 #include "io/config_places.h"
 
 #include <netinet/in.h>
+#include <pwd.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include <algorithm>
+#include <array>
 #include <boost/asio/ip/tcp.hpp>
 #include <cerrno>
 #include <cstring>
@@ -15,6 +17,7 @@
 #include <set>
 
 #include "core/settings/paths.h"
+#include "io/config_file.h"
 #include "io/listen_address.h"
 #include "port/network.h"
 
@@ -44,6 +47,23 @@ bool made_at_start(const std::string& path) {
   return path.starts_with("/run/") || path.starts_with("/var/run/");
 }
 
+/// Returns true if the user of posthouse.service may write the directory, and this process is another user.
+bool is_of_service(const struct stat& info) {
+  std::array<char, 4096> strings{};
+  passwd entry{}, *user = nullptr;
+  ::getpwnam_r("posthouse", &entry, strings.data(), strings.size(), &user);
+  return user && user->pw_uid == info.st_uid && info.st_uid != ::geteuid() && (info.st_mode & S_IRWXU) == S_IRWXU;
+}
+
+/// Returns true if the directory that hides this path from the process is one of the service.
+bool is_hidden_by_service(std::string path) {
+  for (int why = EACCES; why == EACCES && path.size() > 1;) {
+    path = parent_of(path);
+    if (const auto info = stat_of(path, why)) return is_of_service(*info);
+  }
+  return false;
+}
+
 class PlaceCheck {
  public:
   explicit PlaceCheck(settings::Outcome& outcome) : outcome_(outcome) {}
@@ -70,6 +90,7 @@ class PlaceCheck {
   void writable(const std::string& path, const struct stat& info) {
     if (::access(path.c_str(), W_OK | X_OK) == 0) return;
     const int why = errno;
+    if (why == EACCES && is_of_service(info)) return;
     const bool ours = info.st_uid == ::geteuid();
     add(why == EACCES && !ours ? Severity::warning : Severity::error, path, why,
         why == EACCES && !ours ? "another user may write there; was this checked as the one that runs the node?" : "");
@@ -87,6 +108,7 @@ class PlaceCheck {
       path = parent_of(path);
       info = stat_of(path, why);
     }
+    if (!info && why == EACCES && is_hidden_by_service(path)) return;
     if (!info && why == EACCES) return add(Severity::warning, path, why, "it was not checked");
     if (!info) return add(Severity::error, path, why);
     if (!S_ISDIR(info->st_mode)) return add(Severity::error, path + " is there and is no directory");
@@ -169,7 +191,8 @@ class PlaceCheck {
   void listens(const tcp::endpoint& at, bool named) {
     constexpr uint16_t kFirstFree = 1024;
     if (at.port() == 0) return;
-    if (at.port() < kFirstFree && bind_fault(at) == EACCES)
+    // On the appliance, the node always runs as posthouse.service, which has the capability.
+    if (at.port() < kFirstFree && !is_appliance() && bind_fault(at) == EACCES)
       add(Severity::warning, "port " + std::to_string(at.port()) + ": " + std::strerror(EACCES),
           "the node needs CAP_NET_BIND_SERVICE for it");
     const auto [it, fresh] = listening_.try_emplace(at, std::pair(at_, named));

@@ -1,5 +1,9 @@
 #include "io/fleet_issuer.h"
 
+#include <unistd.h>
+
+#include <cerrno>
+
 #include "base/base64.h"
 #include "io/text_file.h"
 #include "io/tls/pki_files.h"
@@ -33,10 +37,12 @@ Result<std::optional<Issuer>> read_issuer(const settings::Fleet& fleet) {
 std::vector<settings::Diagnostic> unverifiable_ports(const settings::Settings& settings) {
   if (!settings.fleet.enrols) return {};
   const auto pem = read_bytes(settings.tls->cert);
+  // The node has the certificate, and this user may not read it.
+  if (::access(settings.tls->cert.c_str(), R_OK) != 0 && errno == EACCES) return {};
   const auto own = pki_read(pem.value_or(""));
   const auto is_signed = [&](const std::string& host) { return host != kNoHost && host != settings.node.name; };
   if (own && std::ranges::any_of(own->names, is_signed)) return {};
-  // Before the first start, and for a user who may not read node.data_dir, the names are unknown.
+  // Before the enrolment, the names are unknown.
   const std::string fault = !own                                           ? " only under names that a plan lists"
                             : std::ranges::count(own->names, kNoHost) == 0 ? " only as " + settings.node.name
                                                                            : " under no name";

@@ -62,6 +62,15 @@ Value string_value(const std::string& text) {
   return {.kind = Value::Kind::string, .text = text};
 }
 
+bool has_mark(const Value& string) {
+  return string.text.contains(kValueMark) || string.text.contains(kFilesMark);
+}
+
+/// Each gateway has a table [tls], which its template may rely on.
+void add_any_certificate(Value& tree) {
+  for (const std::string key : {"ca", "cert", "key"}) value_of(value_of(tree, "tls"), key) = string_value("/" + key);
+}
+
 }  // namespace
 
 Value read_template(std::string_view text, Diagnostics& out) {
@@ -138,13 +147,48 @@ void add_local_keys(Value& tree, const Value& local, const std::vector<std::stri
     if (const Value* own = At{&local}.inner(table).value(key)) value_of(value_of(tree, table), key) = *own;
 }
 
+bool add_machine_keys(Value& tree, const Value& local) {
+  bool added = false;
+  if (const Entry* const own = local.find("system"); own && !tree.find("system")) {
+    tree.entries.push_back(*own);
+    added = true;
+  }
+  for (const auto& [table, key] : kLocalKeys) {
+    const Value* const own = At{&local}.inner(table).value(key);
+    if (!own || std::string_view(key) == "name" || At{&tree}.inner(table).has(key)) continue;
+    value_of(value_of(tree, table), key) = *own;
+    added = true;
+  }
+  return added;
+}
+
+bool has_template_marks(std::string_view text) {
+  bool found = false;
+  const Value tree = read_tree(text);
+  for_each_string(tree, {}, [&](const std::string&, const Value& string) { found = found || has_mark(string); });
+  return found;
+}
+
+Outcome check_template(std::string_view text) {
+  Diagnostics diagnostics;
+  Value tree = read_template(text, diagnostics);
+  std::set<Place> unknown;
+  for_each_string(tree, {}, [&](const std::string&, const Value& string) {
+    if (has_mark(string) || string.text.contains(kSecretMark)) unknown.insert(string.place);
+  });
+  add_any_certificate(tree);
+  Outcome out{.diagnostics = parse_tree(tree, "gateway", std::move(diagnostics)).diagnostics};
+  std::erase_if(out.diagnostics, [&](const Diagnostic& d) { return unknown.contains(d.place); });
+  return out;
+}
+
 std::vector<Diagnostic> template_errors(Value tree, const std::string& name) {
   std::set<Place> secrets;  // only the gateway can check these
   for_each_string(tree, {}, [&](const std::string&, const Value& string) {
     if (string.text.contains(kSecretMark)) secrets.insert(string.place);
   });
   set_file_paths(tree, [](const std::string& file) { return "/" + file; });
-  for (const std::string key : {"ca", "cert", "key"}) value_of(value_of(tree, "tls"), key) = string_value("/" + key);
+  add_any_certificate(tree);
   std::vector<Diagnostic> out = parse_tree(tree, name, {}).diagnostics;
   std::erase_if(out, [&](const Diagnostic& d) { return d.severity != Severity::error || secrets.contains(d.place); });
   // A node starts with an empty address. In a plan, such an address comes from an empty cell of the table.

@@ -10,6 +10,7 @@
 
 #include "core/fleet/plan.h"
 #include "core/settings/document.h"
+#include "core/settings/parse.h"
 
 namespace ph::settings {
 
@@ -31,6 +32,12 @@ void set_file_paths(Value& tree, const std::function<std::string(const std::stri
 
 /// Adds the local keys and the secrets of `local` to a filled template. Reports tables that both have.
 void add_local_keys(Value& tree, const Value& local, const std::vector<std::string>& keep, Diagnostics& out);
+/// Adds [system], node.data_dir and api.socket of `local`, unless the tree has them. Returns true if it has added one.
+bool add_machine_keys(Value& tree, const Value& local);
+/// Returns true if a string of the text has the mark of a value or of a file.
+bool has_template_marks(std::string_view text);
+/// Checks a template without its values and files. Leaves out all that depends on those, or on the gateway's own keys.
+Outcome check_template(std::string_view text);
 /// Returns the errors that a filled template has on any gateway with this name.
 std::vector<Diagnostic> template_errors(Value tree, const std::string& name);
 /// Returns the keys of a configuration that plans replace, as a text that comments and their order do not change.
