@@ -18,6 +18,7 @@
 #include "core/settings/units.h"
 #include "host/helper/descriptor.h"
 #include "host/inventory/inventory.h"
+#include "host/inventory/own_settings.h"
 #include "host/revisions/cluster_change.h"
 #include "host/revisions/config_change.h"
 #include "host/revisions/node_service.h"
@@ -62,9 +63,19 @@ std::string read_options(const host::HelperRequest& request, host::ChangeOptions
   return read_confirm(request.text("confirm"), out);
 }
 
-/// Performs an action with a host::ConfigChange or a host::ClusterChange.
+/// Compares or applies the bundle.
 template <class Change>
-host::HelperAnswer perform_change(Change& change, const std::string& path, host::HelperRequest& request) {
+host::HelperAnswer use_bundle(Change& change, const host::HelperRequest& request, host::Bundle bundle,
+                              const std::string& present, host::ChangeOptions options) {
+  if (request.action == "config-diff") return change.diff(bundle.configuration.value_or(present), bundle.files);
+  options.files = std::move(bundle.files);
+  return bundle.configuration ? change.apply(*bundle.configuration, options) : change.apply_files(options);
+}
+
+/// Performs an action with `local` or a host::ClusterChange.
+template <class Change>
+host::HelperAnswer perform_change(Change& change, host::ConfigChange& local, const std::string& path,
+                                  host::HelperRequest& request) {
   const std::optional<uint64_t> revision = number_argument(request, "revision");
   if (request.action == "config-confirm") return change.confirm();
   if (request.action == "config-history") return change.history();
@@ -75,9 +86,16 @@ host::HelperAnswer perform_change(Change& change, const std::string& path, host:
   const std::string present = io::read_config_text(path).value_or("");
   auto bundle = requested_bundle(request, present, host::config_directory(path));
   if (!bundle) return {kInvalid, bundle.error().to_string(), {}};
-  if (request.action == "config-diff") return change.diff(bundle->configuration.value_or(present), bundle->files);
-  options.files = std::move(bundle->files);
-  return bundle->configuration ? change.apply(*bundle->configuration, options) : change.apply_files(options);
+  if (bundle->configuration && io::is_appliance() && host::is_only_system(*bundle->configuration)) {
+    auto text = host::with_system_keys(present, *bundle->configuration, io::host_name());
+    if (!text) return {kInvalid, text.error().detail, {}};
+    bundle->configuration = std::move(*text);
+    // The file may have older values of the cluster's settings, which must not return.
+    return use_bundle(local, request, std::move(*bundle), present, std::move(options));
+  }
+  if (bundle->configuration)
+    bundle->configuration = host::with_own_settings(*bundle, present, host::config_directory(path));
+  return use_bundle(change, request, std::move(*bundle), present, std::move(options));
 }
 
 /// `image install` confirms a pending change, which a script may then confirm itself.
@@ -162,7 +180,8 @@ void add_changes(CLI::App& config, const SharedConfigOptions& o, int& code) {
   apply->add_option(
       "FILE", o->file,
       "configuration, or a tar archive with it and files that it names; default: standard input, with --confirm 5m");
-  apply->add_flag("--force", o->force, "also add an address to listen at that this machine does not have now");
+  apply->add_flag("--force", o->force,
+                  "also add an address to listen at, or a directory, that this machine does not have now");
   add_change_options(*apply, o);
   apply->callback([o, &code] {
     if (o->file == "-" && !o->no_confirm && o->confirm.empty()) o->confirm = kConfirmDefault;
@@ -276,8 +295,8 @@ void add_config_actions(host::HelperActions& actions, const std::string& file) {
     if (request.action == "config-confirm" && just_installed() && !local.pending()) return confirmed_by_install(path);
     const bool from_timer = request.action == "config-revert" && request.arguments.contains("revision");
     if (!from_timer && !request.flag("local"))
-      if (auto cluster = host::ClusterChange::find(path, local)) return perform_change(*cluster, path, request);
-    return perform_change(local, path, request);
+      if (auto cluster = host::ClusterChange::find(path, local)) return perform_change(*cluster, local, path, request);
+    return perform_change(local, local, path, request);
   };
   for (const char* name : {"config-diff", "config-apply", "config-put"}) actions.add(name, host::kNodeFilesMax, action);
   for (const char* name : {"config-rollback", "config-confirm", "config-history", "config-revert", "config-boot",

@@ -13,6 +13,7 @@
 #include "cli/node.h"
 #include "cli/upstream_probe.h"
 #include "cli/verbs.h"
+#include "host/inventory/own_settings.h"
 #include "host/system/differences.h"
 #include "io/config_file.h"
 #include "io/kafka/library.h"
@@ -91,9 +92,16 @@ void note_cards(settings::Outcome& outcome) {
            "to select another card, use `mac`");
 }
 
+/// Returns the configuration that `config apply` would make of a text with only [system].
+Result<std::string> completed_system(std::string text) {
+  if (!io::is_appliance() || !host::is_only_system(text)) return text;
+  PH_ASSIGN(const std::string present, io::read_config_text(default_config()));
+  return host::with_system_keys(present, text, io::host_name());
+}
+
 int check(const CheckOptions& o) {
   const std::string file = file_of(o);
-  auto outcome = io::checked_config(file);
+  auto outcome = io::checked_config(file, completed_system);
   if (!outcome) return report_failure(o, outcome.error()), kInvalid;
   note_kafka_library(*outcome);
   note_cards(*outcome);
@@ -104,7 +112,9 @@ int check(const CheckOptions& o) {
     print_diagnostics(*outcome, code == kDone);
   else
     std::fputs(checked.text.c_str(), code == kDone ? stdout : stderr);
-  return code == kDone && o.connect ? check_receivers(*outcome->settings) : code;
+  if (code != kDone || !o.connect) return code;
+  if (!outcome->settings) return report_error(kInvalid, {"cli.bad_input", "--connect does not work with a template"});
+  return check_receivers(*outcome->settings);
 }
 
 int print_example(const std::string& role) {
@@ -143,6 +153,7 @@ void add_config_readers(CLI::App& config, int& code) {
                      "if the configuration is valid, connect to the receivers of each upstream");
   checking->footer(
       "Without FILE, it checks standard input, or on a terminal the configuration of the service.\n"
+      "A template of a fleet is checked without its values, which `fleet sign` checks.\n"
       "Exit: 0 valid; 1 with --connect, a receiver cannot be reached; 2 invalid.");
   checking->callback([o, &code] { code = check(*o); });
 

@@ -24,6 +24,7 @@
 #include "host/helper/descriptor.h"
 #include "host/helper/durable_file.h"
 #include "host/inventory/admin_keys.h"
+#include "host/inventory/own_settings.h"
 #include "host/system/due_sources.h"
 #include "host/system/hypervisor.h"
 #include "host/system/places.h"
@@ -117,7 +118,8 @@ class Provision {
       file.reset();  // comments only
     if (file) {
       const std::string text = with_own_name(file->bytes);
-      const auto changed = change(text, own);
+      const auto whole = completed(text, own);
+      const auto changed = whole ? change(*whole, own) : std::unexpected(whole.error());
       if (changed) return imported(*file);
       refuse(*file, (due_.first() ? " is invalid, the default configuration is used\n"
                                   : " is not imported, the configuration stays\n") +
@@ -128,6 +130,19 @@ class Provision {
     if (!std::filesystem::exists(file_)) note(default_configuration(""));
     if (const auto changed = change(std::nullopt, own); !changed)
       report_.errors.push_back("the files of the configuration are not imported\n" + changed.error().detail);
+  }
+
+  /// Adds what an invitation, or a file with only [system], leaves to the machine.
+  Result<std::string> completed(const std::string& text, const Supplied& supplied) const {
+    const auto present = io::read_config_text(file_);
+    if (is_only_system(text)) {
+      PH_ASSIGN(const std::string base,
+                present ? present : io::read_config_text(root_ + std::string(kDefaultConfiguration)));
+      return with_system_keys(base, text, default_hostname(root_));
+    }
+    Bundle bundle{text, {}};
+    for (const auto& [name, file] : supplied) bundle.files[name] = file.bytes;
+    return with_own_settings(bundle, present.value_or(""), directory_);
   }
 
   /// Checks and stores a configuration, or the present one, with `supplied` and the new files that it names.
