@@ -25,7 +25,7 @@ namespace ph::cli {
 namespace {
 
 struct SetupOptions : NodeOptions {
-  std::string names, directory = "-", file = "-";
+  std::string names, name, directory = "-", file = "-";
   std::vector<std::string> addresses;
 };
 
@@ -80,18 +80,21 @@ int set_up_manager(const SetupOptions& o) {
   const auto used = configuration_in_use(o, code);
   const auto senders = used ? setup_document(o, std::string(fleet::kGatewaysPath) + "?limit=1", code) : std::nullopt;
   if (!senders) return code;
-  const std::string node = text_field(*used, "node");
-  if (is_set_up(o, text_field(*used, "text"))) return print_repeated_setup(o, node);
+  const std::string present = text_field(*used, "node");
+  if ((o.name.empty() || o.name == present) && is_set_up(o, text_field(*used, "text")))
+    return print_repeated_setup(o, present);
   const auto setup =
       host::plan_manager({.configuration = text_field(*used, "text"),
                           .directory = host::config_directory(o.config.empty() ? default_config() : o.config),
-                          .node = node,
+                          .node = present,
+                          .new_name = o.name,
                           .names = o.names,
                           .addresses = o.addresses,
                           .has_senders = senders->contains("data") && senders->at("data") != boost::json::array()});
   if (!setup) return report_error(setup.error().code == io::pki_errors::failed ? kFailed : kInvalid, setup.error());
   if (const auto checked = perform_with_files(o, "config-diff", setup->for_node); checked.exit != kDone)
     return print(checked, o.json);
+  const std::string& node = setup->node;
   // The keys go out first: a manager whose keys are lost is worse than keys without a manager.
   const std::string folder = piped ? "fleet-" + node.substr(0, 32) : o.directory;
   if (const auto written = hand_out(setup->for_operator, o.directory, folder + "/"); !written)
@@ -100,6 +103,11 @@ int set_up_manager(const SetupOptions& o) {
     applied.text += "\nIf the node has taken the change back, remove " + folder + " before another attempt.";
     return print(applied, o.json);
   }
+  for (const std::string& bind : setup->plain_listeners)
+    fmt::print(stderr,
+               "warning: the listener at {} still takes passwords and messages without TLS; remove it if no client "
+               "needs it\n",
+               bind);
   if (o.json)
     return print_outcome(o, admin::json_text(boost::json::object{{"directory", folder}, {"node", node}}), true, {});
   fmt::print(piped ? stderr : stdout,
@@ -154,6 +162,9 @@ void add_setup_verbs(CLI::App& fleet, int& code) {
                                   "make this node the manager of a new fleet, and hand out its keys", set_up_manager);
   setup->add_option("DIR", o->directory, "directory for the keys; default: standard output, as a tar archive");
   add_name_argument(setup, "--names", o->names, "pattern for the names of the gateways, such as 'shop-*'");
+  setup->add_option(
+      "--name", o->name,
+      "name for this node; default: its present one, or for a new appliance the first label of --address");
   setup->add_option("--address", o->addresses, "HOST:PORT of this node, as gateways reach it; may be repeated")
       ->required()
       ->allow_extra_args(false);

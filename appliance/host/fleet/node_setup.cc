@@ -8,11 +8,14 @@
 #include <filesystem>
 
 #include "base/base64.h"
+#include "base/mask.h"
+#include "base/name.h"
 #include "core/fleet/first_tables.h"
 #include "core/settings/address.h"
 #include "core/settings/at.h"
 #include "core/settings/key.h"
 #include "core/settings/tree.h"
+#include "host/inventory/own_settings.h"
 #include "io/clock.h"
 #include "io/fleet_issuer.h"
 #include "io/text_file.h"
@@ -94,6 +97,45 @@ void add_tls_table(settings::Value& root, const std::string& directory, FleetFil
              fmt::format("[tls]\nca = {}\ncert = {}\nkey = {}\n", path("ca.crt"), path("node.crt"), path("node.key")));
 }
 
+/// Beside [tls], a listener that other machines reach must say whether it uses TLS. The first configuration of release
+/// 0.4.0 has one that does not. TLS would lock out its clients, so it stays as it is. Returns the addresses of those.
+std::vector<std::string> declare_plain_listeners(settings::Value& root) {
+  std::vector<std::string> out;
+  settings::Entry* const listeners = root.find("listener");
+  if (!listeners) return out;
+  for (settings::Value& row : listeners->value.items) {
+    const settings::Value *const bind = settings::At{&row}.value("bind"), *const psk = settings::At{&row}.value("psk");
+    if (!bind || row.find("tls") || (psk && psk->boolean)) continue;
+    if (const auto address = settings::parse_host_port(bind->text, true); !address || address->is_loopback()) continue;
+    out.push_back(bind->text);
+    merge_text(row, "tls = false");
+  }
+  return out;
+}
+
+/// Returns the name for the manager's certificate. A new appliance is called "posthouse" like each other one, so it
+/// takes the first label of its address.
+Result<std::string> manager_name(const settings::Value& root, const SetupRequest& request) {
+  const bool unnamed = request.node == "posthouse" && !settings::At{&root}.inner("node").has("name") &&
+                       !settings::At{&root}.inner("system").has("hostname") && !is_name_in_use(root);
+  std::string name = request.new_name;
+  if (name.empty() && unnamed) {
+    const auto address = settings::parse_host_port(request.addresses.front(), false);
+    if (!address) return request.node;  // the caller reports it
+    if (address->is_loopback() || io::is_ip_address(address->host))
+      return fail(kBadSetup, "this node has no name yet, and --address has none for it; add --name NAME");
+    name = address->host.substr(0, address->host.find('.'));
+  }
+  if (name.empty() || name == request.node) return request.node;
+  if (is_name_in_use(root))
+    return fail(kBadSetup,
+                request.node + " keeps its name, which its events or its certificate have; leave out --name");
+  if (!is_name(name)) return fail(kBadSetup, "--name must be " + std::string(kNameRule));
+  if (mask_matches(request.names, name))
+    return fail(kBadSetup, name + " matches " + request.names + ", like a gateway; choose another name with --name");
+  return name;
+}
+
 /// Returns the tables for a node without routes.
 std::string first_routes(const settings::Value& root, const std::string& names) {
   const settings::At receiver = settings::At{&root}.inner("receiver");
@@ -163,20 +205,22 @@ Result<ManagerSetup> plan_manager(const SetupRequest& request) {
   settings::Value root = settings::read_tree(request.configuration);
   if (const settings::At own = settings::At{&root}.inner("fleet"); own.has("manager") || own.has("upstream"))
     return fail(kBadSetup, request.node + " belongs to a fleet already");
-  io::PkiRequest names{.name = request.node};
+  PH_ASSIGN(const std::string node, manager_name(root, request));
+  if (node != request.node) merge_text(root, "node.name = " + settings::in_quotes(node));
+  io::PkiRequest names{.name = node};
   for (const std::string& text : request.addresses) {
     const auto address = settings::parse_host_port(text, false);
     if (!address) return fail(kBadSetup, "--address " + settings::in_quotes(text) + ": " + address.error());
-    if (address->host != request.node)
-      (io::is_ip_address(address->host) ? names.ip : names.dns).push_back(address->host);
+    if (address->host != node) (io::is_ip_address(address->host) ? names.ip : names.dns).push_back(address->host);
   }
-  ManagerSetup out{.own_routes = root.find("route") != nullptr};
+  ManagerSetup out{.node = node, .own_routes = root.find("route") != nullptr};
   const bool commands = !out.own_routes && !settings::At{&root}.inner("receiver").has("peer");
   PH_ASSIGN(out.for_operator, new_fleet_files(request.names, commands));  // checks the pattern
   PH_TRY(add_receiver(root, request, *settings::parse_host_port(request.addresses.front(), false)));
   if (!root.find("tls")) {
     PH_TRY(make_authority(names, out));
     add_tls_table(root, request.directory, out.for_node);
+    out.plain_listeners = declare_plain_listeners(root);
   }
   merge_text(root, std::ranges::find(out.for_operator, "manager.toml", &FleetFile::name)->text);
   if (!settings::At{&root}.inner("fleet").has("watch"))

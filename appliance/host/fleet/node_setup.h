@@ -33,17 +33,20 @@ Result<std::string> with_fleet_tables(const std::string& configuration, const st
 struct SetupRequest {
   std::string configuration;           // in use
   std::string directory;               // of its file
-  std::string node;                    // its name
+  std::string node;                    // its present name
+  std::string new_name{};              // empty: the operator has chosen none
   std::string names;                   // mask of gateways
   std::vector<std::string> addresses;  // HOST:PORT, at least one
   bool has_senders = false;
 };
 struct ManagerSetup {
+  std::string node;  // its name from now on
   FleetFiles for_operator;
-  FleetFiles for_node;      // posthouse.toml, and the files of a new table [tls]
-  bool own_routes = false;  // the node keeps them, and gets no grant
+  FleetFiles for_node;                         // posthouse.toml, and the files of a new table [tls]
+  bool own_routes = false;                     // the node keeps them, and gets no grant
+  std::vector<std::string> plain_listeners{};  // their addresses; they stay without TLS, as the file now says
 };
-/// Adds what the node lacks: an authority and a certificate, a receiver, routes with their grant, and a watch.
+/// Adds what the node lacks: a name, an authority and a certificate, a receiver, routes with their grant, and a watch.
 Result<ManagerSetup> plan_manager(const SetupRequest& request);
 /// Returns true if the configuration is that of a manager of these gateways, at the port of the first address.
 bool manages(const std::string& configuration, const std::string& names, const std::vector<std::string>& addresses);
