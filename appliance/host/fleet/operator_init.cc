@@ -51,6 +51,8 @@ site = "${{value.site}}"
 
 [agent]
 dir = "/var/spool/posthouse"
+# An appliance also sends its whole systemd journal, as the category "journal". To keep it on the gateway:
+#journal = false
 
 {listener}
 # A device logs in with a certificate or password of `posthouse fleet devices add`. It verifies the gateway with
