@@ -28,10 +28,10 @@ unset LD_PRELOAD FAKETIME_SHARED  # the other machine has its own /dev/shm
 exec {ENTER} "$(cat "$SITE/${{host%.example}}/pid")" "$SITE/shell" "$*"
 """
 SHELL = """#!/bin/sh
-cd "$SITE/$(uname -n)/home" && LD_PRELOAD=$CLOCK_LIBRARY exec bash -e -o pipefail -c "$1"
+cd -P "$SITE/namespaces/$(readlink /proc/self/ns/uts)/home" && LD_PRELOAD=$CLOCK_LIBRARY exec bash -e -o pipefail -c "$1"
 """
 SYSTEMD = """#!/bin/sh
-service=$SITE/$(uname -n)/service
+service=$(readlink -f "$SITE/namespaces/$(readlink /proc/self/ns/uts)/service")
 [ "$*" = "restart posthouse.service" ] && [ -e /run/posthouse-system/moving ] && exit  # the condition of 10-moved.conf
 case "${0##*/} $*" in
   "systemctl start posthouse") set -- restart posthouse.service ;;
@@ -82,6 +82,8 @@ class Machine:
         self.service.install(site.folder / "node", "/etc/posthouse/posthouse.toml")
         self.pid = site.hold("--mount", "--net", "--uts")
         (self.folder / "pid").write_text(str(self.pid))
+        # A machine can change its host name, so the scripts find its folder by its namespace.
+        (site.folder / "namespaces" / os.readlink(f"/proc/{self.pid}/ns/uts")).symlink_to(self.folder)
         site.switch(f"ip link add {name} type veth peer name eth0 netns {self.pid}; ip link set {name} master bridge up")
         subprocess.run([*ENTER.split(), str(self.pid), "sh", "-ec", f"echo {name} >/proc/sys/kernel/hostname; ip link set lo up; "
                         f"ip address add {address}/24 dev eth0; ip link set eth0 up"], check=True)
@@ -124,6 +126,7 @@ class Site:
     def __init__(self, program, folder):
         self.folder, self.machines, self.processes = folder, {}, []
         (folder / "bin").mkdir()
+        (folder / "namespaces").mkdir()
         (folder / "bin/posthouse").symlink_to(program)
         for name, text in {"bin/ssh": SSH, "shell": SHELL, "node": NODE, "bin/systemctl": SYSTEMD,
                            "bin/systemd-run": SYSTEMD, "bin/journalctl": SYSTEMD}.items():

@@ -130,7 +130,7 @@ def the_three_jobs_of_the_readme(reader, site):
     """jobs/test_shops.py runs these commands in each run of the suite, with further checks."""
     operator, shops = reader.on(site["operator"]), ("shop-1", "shop-2")
     for name in "fra", "sin", *shops:
-        appliance(site, name).run("mkdir /srv/till")
+        Appliance(site, name, {"authorized_keys": ANNA}, flashed=True)
 
     def connects(device):
         files = f"fleet-fra/devices/shop-1/{device}"
@@ -140,7 +140,7 @@ def the_three_jobs_of_the_readme(reader, site):
     def wait_admitted(device, admitted=True):
         wait_until(lambda: connects(device) == admitted, POLLS, device, step=2)
     reader.save("certificate_names", "fleet-fra/gateways.csv")
-    reader.append("[[agent.directory]]", "fleet-fra/gateway.toml")
+    reader.append("[[input]]", "fleet-fra/gateway.toml")
     reader.until("mosquitto_pub")
     for shop in shops:
         site[shop].start(FLEET_AGENT)
@@ -154,7 +154,7 @@ def the_three_jobs_of_the_readme(reader, site):
 
     reader.until("--replace")
     site.replace("shop-1")
-    appliance(site, "shop-1").run("mkdir /srv/till")
+    Appliance(site, "shop-1", {"authorized_keys": ANNA}, flashed=True)
     reader.do("--replace")
     site["shop-1"].start(FLEET_AGENT)
     wait_admitted("press-1")

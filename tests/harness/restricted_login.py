@@ -34,10 +34,12 @@ def connects(gw, login):
 
 
 class Appliance:
-    def __init__(self, site, name, seed=None):
-        """`seed`: the files of the first start."""
+    def __init__(self, site, name, seed=None, flashed=False):
+        """`seed`: the files of the first start. A `flashed` one has neither a host name nor the package's configuration."""
         self.name, self.machine = name, site[name]
         self.machine.run(CONVERT)
+        if flashed:
+            self.machine.run(f"systemctl stop posthouse; rm {CONFIG} {STATE}/hypervisor/hostname")
         self.supply(seed or {})
         self.boot()
         helper = f"exec {AS_SERVICE} systemd-socket-activate --accept --inetd -E SITE -E CREDENTIALS_DIRECTORY " \

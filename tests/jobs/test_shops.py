@@ -16,6 +16,7 @@ from harness.waiting import wait_until
 
 DATACENTERS, SHOPS = ("fra", "sin"), {"shop-1": "berlin", "shop-2": "lisbon"}
 POLLS = 200  # seconds for a few rounds of fleet.poll
+TILL_FILES = '[[agent.directory]]\ndir = "/srv/till"\ncategory = "till"\n'  # only for the package
 
 
 def files_of(shop, device="press-1"):
@@ -109,6 +110,12 @@ class Job:
             assert [(one["type"], one.get("device")) for one in host.wait_lines(2 * len(BIRTH))] == 2 * BIRTH
             wait_until(lambda: len(self.stored("sin", "sparkplug")) == before + 2 * len(BIRTH), 60, "the archive", step=0.5)
 
+    def check_syslog(self):
+        self.operator.run("logger --server shop-1.example --port 514 --tcp 'one sale'")
+        for name in DATACENTERS:
+            wait_until(lambda name=name: self.stored(name, "till"), 60, "the line of the till", step=0.5)
+            assert [(one["node"], one["payload"].endswith("one sale")) for one in self.stored(name, "till")] == [("shop-1", True)]
+
     def check_rules(self):
         """A device has only its own topics, and no client in the shop sends commands."""
         login = login_at("shop-1") + " -V 5"
@@ -194,11 +201,13 @@ def test_appliances_are_connected_over_ssh(site):
     job = Job(site)
     page, operator = job.page, job.operator
     for name in (*DATACENTERS, *SHOPS):
-        Appliance(site, name, {"authorized_keys": ANNA})
+        site[name].run("rmdir /srv/till")
+        Appliance(site, name, {"authorized_keys": ANNA}, flashed=True)
     setup = page.scripts[0]
     page.run_next(operator)
     job.check_repeated_setup(setup)
     operator.write("fleet-fra/gateways.csv", page.blocks["csv"][0])
+    job.append("gateway.toml", *page.toml)
     page.run_next(operator)
     for shop in SHOPS:
         job.start_agent(shop)
@@ -212,6 +221,7 @@ def test_appliances_are_connected_over_ssh(site):
         wait_until(lambda: read().stdout == shown, 60, lambda: str(read()), step=0.5)
     search = re.search(r"`(ssh \S+ posthouse events search .*?)`", (DOCS / "shops.md").read_text())[1]
     assert "sensors/press-1/hall" in operator.run(search) and operator.run(search.replace("shop-1", "shop-2")) == ""
+    job.check_syslog()
     job.check_rules()
     job.check_revocation()
     job.check_warning_of_a_topic()
@@ -223,7 +233,7 @@ def test_shops_reach_two_datacenters_for_ten_years(site):
     page.scripts = [with_package(script) for script in page.scripts]
     page.run_next(operator)
     operator.write("fleet-fra/gateways.csv", page.blocks["csv"][0])
-    job.append("gateway.toml", *page.toml)
+    job.append("gateway.toml", TILL_FILES)
     page.run_next(operator)
     for shop in SHOPS:
         job.start_agent(shop)
@@ -283,7 +293,7 @@ class SecondWeek(Job):
     def first_day(self):
         self.operator.run(self.setup)
         self.operator.write("fleet-fra/gateways.csv", self.page.blocks["csv"][0])
-        self.append("gateway.toml", *self.page.toml)
+        self.append("gateway.toml", TILL_FILES)
         self.append("fleet.toml", 'soak = "1s"\n')
         self.operator.run("""sed -i '/^name = "messages"/a spool.size_max = "2MiB"' fleet-fra/gateway.toml""")
         self.operator.run(self.connect)
