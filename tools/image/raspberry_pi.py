@@ -31,7 +31,9 @@ class BootPartition:
 
 
 class RaspberryPi(machine.Machine):
-    """It has only its console: no network, no root shell and no credentials. The size of its disk must be a power of two."""
+    """It has only its console: no network, no root shell and no credentials. The size of its disk must be a power of two.
+
+    The socket `pins` in its folder is the other end of the serial port."""
 
     def command(self) -> list[str]:
         boot, u_boot, tree = BootPartition(self.disk), self.folder / "u-boot.bin", self.folder / "board.dtb"
@@ -39,5 +41,6 @@ class RaspberryPi(machine.Machine):
         tree.write_bytes(boot.read("bcm2837-rpi-3-b.dtb"))
         return ["qemu-system-aarch64", "-machine", "raspi3b", "-accel", "tcg,thread=multi", "-nodefaults", "-display", "none",
                 "-kernel", str(u_boot), "-dtb", str(tree), "-drive", f"if=sd,format=raw,cache=writeback,file={self.disk}",
-                "-serial", "null", "-serial", f"file:{self.log}",  # the first port belongs to Bluetooth
+                "-chardev", f"socket,id=pins,path={self.folder}/pins,server=on,wait=off,logfile={self.log}",
+                "-serial", "null", "-serial", "chardev:pins",  # the first port belongs to Bluetooth
                 "-monitor", f"unix:{self.folder}/monitor,server=on,wait=off", *translations.arguments(self.folder)]
