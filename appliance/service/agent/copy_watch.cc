@@ -177,8 +177,11 @@ CopyWatch::Decision CopyWatch::judge(const std::string& directory, const std::st
   const CategoryOptions* options = parts_.options_of(source.category);
   const bool tail = in_tree(directory) || (options ? options->tail : parts_.options.tails());
   const bool certain = source.rotation > 0;
-  std::vector<LogName> logs =
-      tail ? logs_of(directory, name, source) : std::vector<LogName>{{directory, source.original}};
+  std::vector<LogName> logs;
+  if (tail)
+    logs = logs_of(directory, name, source);
+  else
+    logs.push_back({directory, source.original});
   if (!certain) logs.erase(logs.begin());
   std::erase_if(logs, [this](const LogName& log) {
     return parts_.table->group_size(group_of(log.directory, log.original)) > kGroupMax;

@@ -47,7 +47,8 @@ struct WishesTest : testing::Test {
   }
   std::vector<Entry> told(const std::string& node = "peer", const std::set<std::string>& categories = {"news"}) {
     auto is = local_interest->filters_for(node, categories);
-    return is ? std::vector<Entry>(is->begin(), is->end()) : std::vector<Entry>{{"unknown", {}}};
+    if (!is) return {Entry{"unknown", {}}};
+    return {is->begin(), is->end()};
   }
 };
 
