@@ -5,7 +5,7 @@
 #   tools/debian.sh RELEASE package [ARGUMENT...]     writes build/package/posthouse_VERSION_ARCH.deb
 #   tools/debian.sh RELEASE readme                    runs the two commands of the README in a clean system
 #   tools/debian.sh RELEASE try PACKAGE               installs, uses, removes and purges a package in a clean system
-# The mirrors, the transport options of apt, the certificate authorities and the compiler cache are those of this machine.
+# The mirrors, the transport options of apt, the certificate authorities, the compiler cache and Node.js are those of this machine.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -17,7 +17,7 @@ case "$release" in
   *) echo "--debian: 12 or 13, not '$release'" >&2; exit 2 ;;
 esac
 
-tools/install.sh chroot
+tools/install.sh chroot dashboard
 cache=${XDG_CACHE_HOME:-$HOME/.cache}/posthouse
 root=$cache/debian-$release-clean
 as_root=()
@@ -66,8 +66,8 @@ mkdir -p "$compiled"
 # Runs as root in the namespace, with the tree as its folder.
 enter() {
   set -euo pipefail
-  local root=$1 compiled=$2 name
-  shift 2
+  local root=$1 compiled=$2 node=$3 npm=$4 name
+  shift 4
   rm -rf "$root/src" "$root"/tmp/*
   git -c safe.directory='*' clone --quiet --no-hardlinks --no-checkout . "$root/src"
   git -C "$root/src" reset --quiet
@@ -79,6 +79,10 @@ enter() {
   printf '#!/bin/sh\nexit 101\n' | install /dev/stdin "$root/usr/sbin/policy-rc.d" # packages start no servers
   echo force-unsafe-io >"$root/etc/dpkg/dpkg.cfg.d/unsafe-io"
   mkdir -p "$root/ccache"
+  rm -rf "$root/usr/local/lib/npm"
+  cp -a "$npm" "$root/usr/local/lib/npm"
+  cp "$node" "$root/usr/local/bin/node"
+  ln -sf ../lib/npm/bin/npm-cli.js "$root/usr/local/bin/npm"
   mount --make-rprivate /
   mount --bind "$root" "$root"
   mount --bind "$compiled" "$root/ccache"
@@ -88,16 +92,16 @@ enter() {
   mount --rbind /sys "$root/sys"
   cd "$root"
   mount --move . / # in a plain chroot, the tests could make no user namespaces
-  exec chroot . env -i -C /src PATH=/usr/sbin:/usr/bin:/sbin:/bin HOME=/root LANG=C.UTF-8 CCACHE_DIR=/ccache \
+  exec chroot . env -i -C /src PATH=/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin HOME=/root LANG=C.UTF-8 CCACHE_DIR=/ccache \
     NODE_EXTRA_CA_CERTS=/etc/ssl/certs/ca-certificates.crt "$@"
 }
 
-variables=(PH_JOBS="${PH_JOBS:-$(nproc)}")
-! command -v npm >/dev/null || variables+=(NPM_CONFIG_REGISTRY="$(npm config get registry)")
+variables=(PH_JOBS="${PH_JOBS:-$(nproc)}" NPM_CONFIG_REGISTRY="$(npm config get registry)")
+node=("$(node -p process.execPath)" "$(dirname "$(readlink -f "$(command -v npm)")")/..")
 command=(tools/dev "$verb" "$@")
 [ "$verb" != readme ] || command=(tests/package/try_readme.sh)
 "${as_root[@]}" unshare --mount --fork --pid --kill-child -- bash -c "$(declare -f enter); enter \"\$@\"" bash "$root" "$compiled" \
-  "${variables[@]}" bash -ec 'update-ca-certificates >/dev/null; "$@"; exit' bash "${command[@]}"
+  "${node[@]}" "${variables[@]}" bash -ec 'update-ca-certificates >/dev/null; "$@"; exit' bash "${command[@]}"
 if [ "$verb" = package ]; then
   mkdir -p build/package
   cp "$root"/src/build/package/*.deb build/package/

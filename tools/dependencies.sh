@@ -9,7 +9,7 @@ sign_of() {
     g++) echo compiler "C++23 with <expected>, such as g++ 12" ;;
     cmake) echo cmake 3.25 ;;
     libboost*) echo boost 1.81 ;;
-    ccache | mold | ca-certificates | fonts-inter | libclang-rt-*) echo optional ;;
+    ccache | mold | ca-certificates | fonts-inter | libatomic1 | libclang-rt-*) echo optional ;;
     libbenchmark-dev) echo header benchmark/benchmark.h ;;
     libcli11-dev) echo header CLI/CLI.hpp ;;
     libcrypt-dev) echo header crypt.h ;;
@@ -49,7 +49,6 @@ sign_of() {
     maven) echo program mvn ;;
     mosquitto-clients) echo program mosquitto_pub ;;
     nftables) echo program nft ;;
-    nodejs) echo program node ;;
     openssh-client) echo program ssh ;;
     procps) echo program ps ;;
     qemu-system-arm) echo program qemu-system-aarch64 ;;

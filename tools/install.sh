@@ -27,8 +27,7 @@ test=(fdisk python3 python3-pytest python3-paho-mqtt python3-plyvel mosquitto mo
   procps strace openssl haproxy etcd-server iproute2 git groff-base nftables openssh-client systemd dbus-daemon
   e2fsprogs mount mtools qemu-utils jq curl xz-utils zstd lz4 tzdata rsyslog rsyslog-gnutls kcat logrotate bindfs
   "${containers[@]}" "${databases[@]}")
-interop=()
-command -v npm >/dev/null || interop=(nodejs npm)  # keep a Node.js from another source
+interop=(libatomic1)  # for Node.js, which Debian has only in older versions
 dashboard=(cmake ca-certificates "${interop[@]}")
 browser=(chromium fonts-inter "${interop[@]}")
 demo=(python3 curl mosquitto-clients procps iproute2)
@@ -50,6 +49,11 @@ for set in "${sets[@]}"; do
     *) echo "tools/install.sh: no such set: $set (build dashboard test interop browser demo lint fuzz chroot package image container servers)" >&2; exit 2 ;;
   esac
 done
+
+if [[ " ${sets[*]} " =~ \ (dashboard|interop|browser|lint)\  ]] && ! command -v npm >/dev/null; then
+  echo "tools/install.sh: install Node.js 26 with npm first; Debian's version is too old" >&2
+  exit 1
+fi
 
 # Installs the clients for Node.js, unless build/interop has these versions.
 node_modules() {

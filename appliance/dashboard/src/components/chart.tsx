@@ -87,7 +87,7 @@ export function Chart(chart: ChartProps) {
   const { label, times, series, unit, children } = chart;
   const [pointed, setPointed] = useState<number>();
   const element = useRef<HTMLDivElement>(null);
-  const plot = useRef<uPlot>();
+  const plot = useRef<uPlot>(undefined);
   const theme = useStore(themeStore);
 
   useEffect(() => {

@@ -109,7 +109,9 @@ export function Select({ label, name, choices, present }: SelectProps) {
   );
 }
 
-export function Checkbox({ label, ...input }: { label: string } & ComponentProps<"input">) {
+type CheckboxProps = { label: string } & Pick<ComponentProps<"input">, "name" | "checked" | "onChange">;
+
+export function Checkbox({ label, ...input }: CheckboxProps) {
   return (
     <label class="checkbox">
       <input type="checkbox" {...input} />

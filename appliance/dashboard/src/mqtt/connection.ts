@@ -101,7 +101,7 @@ export class MqttConnection {
     this.listener.onClose(cause);
   }
 
-  private exchange(encode: (id: number) => Uint8Array): Promise<number> {
+  private exchange(encode: (id: number) => Uint8Array<ArrayBuffer>): Promise<number> {
     this.lastId = (this.lastId % 0xffff) + 1;
     this.socket.send(encode(this.lastId));
     return this.response(this.lastId);

@@ -47,11 +47,11 @@ function utf8(text: string): number[] {
   return [...twoBytes(bytes.length), ...bytes];
 }
 
-export function encodePacket(type: PacketType, flags = 0, body: number[] = []): Uint8Array {
+export function encodePacket(type: PacketType, flags = 0, body: number[] = []): Uint8Array<ArrayBuffer> {
   return Uint8Array.from([(type << 4) | flags, ...varint(body.length), ...body]);
 }
 
-export function encodeConnect({ clientId, username, password }: Credentials): Uint8Array {
+export function encodeConnect({ clientId, username, password }: Credentials): Uint8Array<ArrayBuffer> {
   const cleanStart = 0x02;
   const flags = cleanStart | (username ? 0x80 : 0) | (password ? 0x40 : 0);
   const header = [...utf8("MQTT"), 5, flags, ...twoBytes(KEEP_ALIVE_SECONDS), NO_PROPERTIES];
@@ -59,7 +59,7 @@ export function encodeConnect({ clientId, username, password }: Credentials): Ui
   return encodePacket(PacketType.connect, 0, [...header, ...utf8(clientId), ...login]);
 }
 
-export function encodePublish(id: number, { topic, payload, qos, retain }: Message): Uint8Array {
+export function encodePublish(id: number, { topic, payload, qos, retain }: Message): Uint8Array<ArrayBuffer> {
   const body = [...utf8(topic), ...(qos > 0 ? twoBytes(id) : []), NO_PROPERTIES, ...payload];
   return encodePacket(PacketType.publish, (qos << 1) | Number(retain), body);
 }
