@@ -215,6 +215,14 @@ void check_places(settings::Outcome& outcome) {
   std::ranges::stable_sort(outcome.diagnostics, {}, &Diagnostic::place);
 }
 
+std::vector<Diagnostic> clashing_listeners(settings::Outcome outcome) {
+  outcome.diagnostics.clear();
+  std::erase_if(outcome.places, [](const NamedPlace& place) { return place.kind != PlaceKind::address; });
+  check_places(outcome);
+  std::erase_if(outcome.diagnostics, [](const Diagnostic& one) { return one.severity != Severity::error; });
+  return std::move(outcome.diagnostics);
+}
+
 std::vector<std::string> added_absent_addresses(const settings::Outcome& before, const settings::Outcome& after) {
   std::set<std::string> known;
   for (const NamedPlace& place : before.places)

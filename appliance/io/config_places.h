@@ -15,6 +15,9 @@ namespace ph::io {
 /// Errors of names come from the resolver, which may take seconds.
 void check_places(settings::Outcome& outcome);
 
+/// Returns only the errors of check_places() about addresses: two listeners reach one address under different names.
+std::vector<settings::Diagnostic> clashing_listeners(settings::Outcome outcome);
+
 /// Returns a line for each address to listen at that `after` has, that `before` lacks, and that this machine lacks now.
 std::vector<std::string> added_absent_addresses(const settings::Outcome& before, const settings::Outcome& after);
 

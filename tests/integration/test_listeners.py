@@ -239,6 +239,9 @@ def test_a_name_leaves_its_address_to_a_listener_that_has_the_number(net, machin
     strict = {"name": "strict", "bind": endpoint(V4, "mqtt"), "tls": False, "allow_anonymous": False}
     node = machine.node(NAME).start()
     node.tables["listener"].append(strict)
+    (node.folder / "next.toml").write_text(document(node.tables))
+    refused = node.command("config", "apply", node.folder / "next.toml", "-c", node.config_path, "--force", seconds=120)
+    assert refused.returncode == 2 and f"a second listener at {V4}" in refused.stderr, refused
     assert reload(node) is None
     wait_until(lambda: "in_use" in waiting(node).get(endpoint(NAME, "mqtt"), ""), 30, lambda: waiting(node))
 

@@ -174,6 +174,16 @@ std::string absent_addresses(const std::string& before, const std::string& after
          "\nIf it appears later, as that of a VPN does, repeat the command with --force. The node then waits for it.";
 }
 
+/// The running node could open both listeners, but its next start would fail. A clash that the file in use has already
+/// must not block a revocation.
+std::string added_clashes(const std::string& before, const std::string& after) {
+  const auto clashes = [](const std::string& text) {
+    return io::clashing_listeners(settings::parse(text, io::host_name()));
+  };
+  const settings::Outcome found{.diagnostics = clashes(after)};
+  return found.diagnostics.empty() || !clashes(before).empty() ? "" : found.to_string("posthouse.toml");
+}
+
 json::array to_array(const std::vector<std::string>& from) {
   return json::array(from.begin(), from.end());
 }
@@ -370,6 +380,8 @@ HelperAnswer ConfigChange::change(RevisionLog& log, const std::string& text, con
       (!options.files.empty() || settings::sections_of(text, "system") != settings::sections_of(next.before, "system"));
   const auto fresh = check(text, directory_, next.files, next.warnings, stays || options.reverts);
   if (!fresh) return refusal(kInvalid, next.warnings);
+  if (const std::string clash = options.reverts ? "" : added_clashes(next.before, text); !clash.empty())
+    return refusal(kInvalid, next.warnings + clash);
   if (options.refuses_absent_places) {
     const settings::Outcome directories{.diagnostics = io::impossible_directories(text, next.before)};
     if (const std::string absent = directories.to_string("posthouse.toml") + absent_addresses(next.before, text);
