@@ -25,14 +25,6 @@ namespace {
 
 constexpr ErrorCode kEventsFailed{"events.failed"};
 
-std::vector<std::string> texts_of_array(const boost::json::object& from, std::string_view key) {
-  std::vector<std::string> out;
-  if (const boost::json::value* const list = from.if_contains(key); list && list->is_array())
-    for (const boost::json::value& text : list->get_array())
-      if (text.is_string()) out.emplace_back(text.get_string());
-  return out;
-}
-
 ErrorCode store_code_of(const boost::json::object& refusal) {
   const std::string code = text_field(refusal, "code");
   if (code == "GAP") return store_errors::gap;
@@ -101,7 +93,7 @@ class NodeStore final : public EventStore {
     if (!lease.empty()) body["lease"] = lease;
     PH_ASSIGN(const std::string text, send({"PUT", consumer_target(""), admin::json_text(body)}));
     const boost::json::object answer = parse_object_or_empty(text);
-    if (const auto absent = texts_of_array(answer, "absent"); !absent.empty()) {
+    if (const auto absent = text_list(answer, "absent"); !absent.empty()) {
       const std::string detail = "confirmed, except on the absent members: " + join_texts(absent);
       if (o_.command.empty()) return fail(kEventsFailed, detail);
       note(detail);  // each later confirmation has their parts again
@@ -193,7 +185,7 @@ class NodeStore final : public EventStore {
     BatchReader reader([&](const boost::json::object& head, std::string& lines) {
       if (head.contains("error")) last = fail(store_code_of(head), text_field(head, "error"));
       if (head.contains("note")) note(text_field(head, "note"));
-      for (const std::string& text : texts_of_array(head, "notes")) note(text);
+      for (const std::string& text : text_list(head, "notes")) note(text);
       take(head, lines);
     });
     const auto sent = send(std::move(request), [&reader](ByteView part) { reader.add(part); });
@@ -244,8 +236,8 @@ EventBatch batch_of_head(const boost::json::object& head) {
                  .events = number_field(head, "events"),
                  .with_context = flag_field(head, "context"),
                  .missed_bytes = number_field(head, "missed_bytes"),
-                 .damaged = texts_of_array(head, "damaged"),
-                 .absent = texts_of_array(head, "absent")};
+                 .damaged = text_list(head, "damaged"),
+                 .absent = text_list(head, "absent")};
   for_each_object(head, "gaps", [&out](const boost::json::object& gap) {
     out.gaps.push_back(
         {text_field(gap, "after"), text_field(gap, "until"), text_field(gap, "node"), flag_field(gap, "certain")});

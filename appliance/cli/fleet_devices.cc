@@ -74,9 +74,7 @@ int sign_devices_again(const DeviceVerbOptions& o) {
 // --- on a manager
 
 void print_device_names(const boost::json::object& answer, const char* member, const char* text) {
-  if (const auto* const names = answer.if_contains(member); names && names->is_array())
-    for (const boost::json::value& name : names->get_array())
-      if (name.is_string()) fmt::print(stderr, "{} {}\n", printable(name.get_string()), text);
+  for (const std::string& name : text_list(answer, member)) fmt::print(stderr, "{} {}\n", printable(name), text);
 }
 
 int apply_devices(const DeviceVerbOptions& o) {

@@ -29,12 +29,6 @@ struct TakeoverOptions : NodeOptions {
   bool force = false;
 };
 
-std::vector<std::string> text_list(const boost::json::object& from, std::string_view key) {
-  const boost::json::value* const list = from.if_contains(key);
-  auto out = boost::json::try_value_to<std::vector<std::string>>(list ? *list : boost::json::value());
-  return out ? std::move(*out) : std::vector<std::string>();
-}
-
 int print_takeover(const TakeoverOptions& o) {
   if (is_terminal())
     return report_error(kInvalid, {"cli.bad_input", "the output has the issuer's key; pass it to `ssh admin@" +

@@ -7,7 +7,7 @@ import re
 
 # The position of the name among the arguments.
 READERS = {name: 1 for name in ("text_field", "number_field", "real_field", "flag_field", "find_text", "for_each_object",
-                                "member_or_null")} | {"if_contains": 0, "contains": 0, "at": 0, "find_pointer": 0}
+                                "text_list", "member_or_null")} | {"if_contains": 0, "contains": 0, "at": 0, "find_pointer": 0}
 TEXT = r'R"(?P<fence>[^(\s]*)\(.*?\)(?P=fence)"|"(?:[^"\\\n]|\\.)*"|\'(?:[^\'\\\n]|\\.)\''
 NAME = re.compile(r'"(/?[A-Za-z_][\w./]*)"')
 DEFINITION = re.compile(r"^ *(?!return )(?:[\w:<>*&]+ )+(\w+)\((?=[^;{[]*\)(?: const)? \{)|\b(\w+) = \[[^\]]*\]\(", re.M)

@@ -7,6 +7,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <vector>
 
 namespace ph {
 
@@ -50,6 +51,15 @@ inline uint64_t number_field(const boost::json::object& from, std::string_view k
 inline double real_field(const boost::json::object& from, std::string_view key) {
   const boost::json::value* v = from.if_contains(key);
   return v && v->is_number() ? v->to_number<double>() : 0;
+}
+
+/// Returns the texts in the array `key` of an object, without its other elements; none if the field is no array.
+inline std::vector<std::string> text_list(const boost::json::object& from, std::string_view key) {
+  std::vector<std::string> out;
+  if (const boost::json::value* const list = from.if_contains(key); list && list->is_array())
+    for (const boost::json::value& text : list->get_array())
+      if (text.is_string()) out.emplace_back(text.get_string());
+  return out;
 }
 
 /// Calls `visit` for each object in the array `key` of an object.

@@ -36,10 +36,8 @@ Result<boost::json::object> object_from(const std::string& socket, const std::st
 /// A former manager may be gone for good, so its absence is no fault of a plan. Release 0.4.0 lacks the route.
 void ignore_former_managers(const std::string& socket, fleet::Health& health) {
   const auto state = object_from(socket, fleet::kTakeoverPath);
-  const boost::json::value* const former = state ? state->if_contains("former_upstreams") : nullptr;
-  if (!former || !former->is_array()) return;
-  for (const boost::json::value& one : former->get_array()) {
-    const std::string name(one.is_string() ? one.get_string().c_str() : "");
+  if (!state) return;
+  for (const std::string& name : text_list(*state, "former_upstreams")) {
     std::erase_if(health.targets, [&](const fleet::Health::Target& target) { return target.name == name; });
     std::erase_if(health.alarms, [&](const fleet::Health::Fault& alarm) { return alarm.about.ends_with(" " + name); });
   }
