@@ -17,6 +17,7 @@
 #include "cli/helper.h"
 #include "cli/node.h"
 #include "cli/verbs.h"
+#include "codec/json/read.h"
 #include "core/settings/units.h"
 #include "host/fleet/authority_change.h"
 #include "io/clock.h"
@@ -153,14 +154,17 @@ struct ConfiguredNode {
   std::string socket;
   bool uses_tls = false;
   bool enrols = false;
+  bool manages = false;
 };
 
 /// Returns the files of [tls]; without that table, those in the directory `tls` beside the configuration.
 std::optional<ConfiguredNode> configured_node(const std::string& config) {
   const auto settings = load_settings(config);
   if (!settings) return std::nullopt;
-  ConfiguredNode out{
-      .socket = settings->api.socket, .uses_tls = settings->tls.has_value(), .enrols = settings->fleet.enrols};
+  ConfiguredNode out{.socket = settings->api.socket,
+                     .uses_tls = settings->tls.has_value(),
+                     .enrols = settings->fleet.enrols,
+                     .manages = settings->fleet.manager.has_value()};
   if (settings->tls) {
     out.place = {settings->tls->ca, settings->tls->cert, settings->tls->key, settings->node.name};
   } else {
@@ -195,15 +199,6 @@ host::HelperAnswer bad_configuration(const std::string& config) {
   return {kInvalid, "posthouse: " + config + " is invalid; `posthouse config check` lists the errors", {}};
 }
 
-std::vector<std::string> texts(const boost::json::object& arguments, std::string_view name) {
-  std::vector<std::string> out;
-  const boost::json::value* found = arguments.if_contains(name);
-  if (!found || !found->is_array()) return out;
-  for (const boost::json::value& text : found->get_array())
-    if (text.is_string()) out.emplace_back(text.get_string());
-  return out;
-}
-
 host::HelperAnswer refuse_enrolled() {
   return refused(kFailed, {"pki.enrolled", "the manager of the fleet provides the certificate of this gateway"});
 }
@@ -213,7 +208,7 @@ host::HelperAnswer request(const std::string& config, const host::HelperRequest&
   const auto node = configured_node(config);
   if (!node) return bad_configuration(config);
   if (node->enrols) return refuse_enrolled();
-  const auto made = io::pki_request(node->place, texts(asked.arguments, "dns"), texts(asked.arguments, "ip"),
+  const auto made = io::pki_request(node->place, text_list(asked.arguments, "dns"), text_list(asked.arguments, "ip"),
                                     asked.flag("renew"), key_type_of(asked.text("key_type")));
   if (!made) return refused(made.error().code == io::pki_errors::bad_name ? kInvalid : kFailed, made.error());
   progress((made->created ? "new key: " : "existing key: ") + made->key_file);
@@ -228,7 +223,8 @@ host::HelperAnswer install(const std::string& config, host::HelperRequest& asked
   if (!pem) return refused(kInvalid, pem.error());
   const auto installed =
       io::pki_install(node->place, *pem, asked.flag("replace_ca"), [&](const io::PkiAccepts& accepts) {
-        return asked.flag("force") ? Result<>() : host::check_gateways_trust(node->socket, node->place, accepts);
+        return asked.flag("force") ? Result<>()
+                                   : host::check_gateways_trust(node->socket, node->place, node->manages, accepts);
       });
   if (!installed) return refused(kFailed, installed.error());
   const bool reloaded = node->uses_tls && reload_node(node->socket);

@@ -194,6 +194,10 @@ def test_a_change_of_the_authority_waits_for_an_absent_gateway(shops, net):
     assert renew(shops.pki.folder).returncode == 0
     refused = renew(other)
     assert refused.returncode == 1 and "shop-2" in refused.stderr and "shop-1" not in refused.stderr
+    manager.stop()
+    refused = renew(other)
+    assert refused.returncode == 1 and "does not answer" in refused.stderr, refused
+    manager.start()
     shops.start_agent(absent.start())
     shops.wait_phases("done", "done")
     wait_until(lambda: renew(other).returncode == 0, 60, "the report of the new authority", step=1)

@@ -33,18 +33,21 @@ std::string authority_in_use(const io::PkiPlace& place) {
 
 }  // namespace
 
-Result<> check_gateways_trust(const std::string& socket, const io::PkiPlace& place, const io::PkiAccepts& accepts) {
+Result<> check_gateways_trust(const std::string& socket, const io::PkiPlace& place, bool manages,
+                              const io::PkiAccepts& accepts) {
   const std::string present = authority_in_use(place);
   if (present.empty() || accepts(present)) return {};
   const auto answer = io::ask_api(socket, {.target = std::string(fleet::kAuthoritiesPath)}, 30s);
+  if (!answer && manages)
+    return fail(kGatewaysLeftBehind,
+                "the node does not answer, so it is unknown whether its gateways trust this authority. Start it; "
+                "--force does not wait for them");
   if (!answer || answer->status != 200) return {};
   std::vector<std::string> names;
   for_each_object(parse_object_or_empty(answer->body), "groups", [&](const boost::json::object& group) {
     const std::string trusted = text_field(group, "certificates");
-    const boost::json::value* const list = group.if_contains("names");
-    if (!list || !list->is_array() || (!trusted.empty() && accepts(trusted))) return;
-    for (const boost::json::value& name : list->get_array())
-      if (name.is_string()) names.push_back(printable(name.get_string()));
+    if (!trusted.empty() && accepts(trusted)) return;
+    for (const std::string& name : text_list(group, "names")) names.push_back(printable(name));
   });
   if (names.empty()) return {};
   const size_t all = names.size();

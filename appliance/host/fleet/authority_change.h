@@ -11,7 +11,8 @@ namespace ph::host {
 inline constexpr ErrorCode kGatewaysLeftBehind{"pki.gateways_left_behind"};
 
 /// Asks the running node for the authorities of its gateways. Fails, and names the gateways, if some would refuse the
-/// new certificate. Succeeds if the node does not answer.
-Result<> check_gateways_trust(const std::string& socket, const io::PkiPlace& place, const io::PkiAccepts& accepts);
+/// new certificate. A node that `manages` a fleet must answer.
+Result<> check_gateways_trust(const std::string& socket, const io::PkiPlace& place, bool manages,
+                              const io::PkiAccepts& accepts);
 
 }  // namespace ph::host
