@@ -200,5 +200,6 @@ def test_clouds_accept_the_converted_disks(tmp_path):
         assert [member.name for member in members] == ["disk.raw"] and members[0].size == 4 << 30, "whole GiB"
     vhd = release.convert(raw, "vhd")
     assert vhd.stat().st_size == (4 << 30) + 512, "a fixed disk of whole MiB and its footer"
-    for kind, driver in (("vhd", "vpc"), ("vmdk", "vmdk"), ("qcow2", "qcow2")):  # more zeros at the end are no difference
+    # More zeros at the end are no difference.
+    for kind, driver in (("vhd", "vpc"), ("vhdx", "vhdx"), ("vmdk", "vmdk"), ("qcow2", "qcow2")):
         subprocess.run(["qemu-img", "compare", "-q", "-f", "raw", "-F", driver, raw, release.convert(raw, kind)], check=True)

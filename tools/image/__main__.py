@@ -3,7 +3,7 @@
   build     a raw image, a qcow2 image, manifest, SPDX document and signed digests in build/image
   run       boots the image in QEMU with forwarded ports, and prints how to connect
   seed      copies configuration and SSH keys to the FAT partition of a raw image, without root
-  convert   writes the image for another hypervisor or cloud: vhd, vmdk, gcp, qcow2
+  convert   writes the image for another hypervisor or cloud: vhd, vhdx, vmdk, gcp, qcow2
   test      starts the image in containers and virtual machines and checks it (tests/machine); builds it if there is none
 """
 import argparse
@@ -20,7 +20,7 @@ import release
 import roots
 import settings_partition
 
-FORMATS = ("qcow2", "vhd", "vmdk", "gcp")
+FORMATS = ("qcow2", "vhd", "vhdx", "vmdk", "gcp")
 
 
 def images(architecture):

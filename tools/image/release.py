@@ -114,6 +114,7 @@ def convert(raw, kind):
     """Writes the image in the format of a hypervisor or cloud beside the raw one, and returns its path."""
     target = raw.with_suffix(".gcp.tar.gz" if kind == "gcp" else f".{kind}")
     arguments = {"qcow2": ["-O", "qcow2"], "vhd": ["-O", "vpc", "-o", "subformat=fixed,force_size"],
+                 "vhdx": ["-O", "vhdx", "-o", "subformat=dynamic,block_size=1M"],  # Microsoft's advice for Linux
                  "vmdk": ["-O", "vmdk", "-o", "subformat=streamOptimized"]}
     with tempfile.TemporaryDirectory(dir=raw.parent) as folder:
         disk = pathlib.Path(folder) / "disk.raw"
