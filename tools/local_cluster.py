@@ -163,7 +163,7 @@ def chaos(options):
         sys.exit("`chaos` needs network namespaces: run it as root")
     print(f"seed {options.seed}, logs in {FOLDER}", flush=True)
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
-    runs = [multiprocessing.Process(target=run_chaos, args=(policy, options), daemon=True)
+    runs = [multiprocessing.get_context("fork").Process(target=run_chaos, args=(policy, options), daemon=True)
             for policy in set(options.absent_session)]
     for run in runs:
         run.start()

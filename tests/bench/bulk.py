@@ -3,6 +3,7 @@
 Three cores and a replicant run in network namespaces. Each sends 100 Mbit/s to the others, behind a queue of 200 ms."""
 import argparse
 import concurrent.futures
+import multiprocessing
 import itertools
 import os
 import pathlib
@@ -73,7 +74,8 @@ def messages(cluster: Cluster, options: argparse.Namespace) -> None:
     for durable in (False, True):
         print(f"  {'durable' if durable else 'memory'} sessions alone: {probe(source, to, durable, options.seconds)}")
         for stored in (False, True):
-            with concurrent.futures.ProcessPoolExecutor(1) as pool:  # a thread would delay the probe
+            # A thread would delay the probe.
+            with concurrent.futures.ProcessPoolExecutor(1, multiprocessing.get_context("fork")) as pool:
                 large = pool.submit(send_large, source, to, stored, options.bytes, time.monotonic() + options.seconds)
                 result = probe(source, to, durable, options.seconds)
             print(f"    beside {large.result():2} large messages for a {'durable' if stored else 'memory '} session: {result}")

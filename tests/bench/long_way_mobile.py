@@ -5,6 +5,7 @@ Each row runs in a process and in network namespaces of its own.
 """
 import collections
 import concurrent.futures
+import multiprocessing
 import fcntl
 import functools
 import os
@@ -195,7 +196,7 @@ def run_row(program, folder, title):
 def run(program, folder, pattern):
     """Returns true if all rows have delivered their events."""
     titles = [title for title in ROWS if re.search(pattern, title)]
-    with concurrent.futures.ProcessPoolExecutor(max(1, len(titles))) as pool:
+    with concurrent.futures.ProcessPoolExecutor(max(1, len(titles)), multiprocessing.get_context("fork")) as pool:
         rows = {pool.submit(run_row, program, folder / str(number), title): title for number, title in enumerate(titles)}
         for row in concurrent.futures.as_completed(rows):
             print(f"{rows[row]}: {f'FAILED: {row.exception()}' if row.exception() else row.result()}", flush=True)

@@ -161,7 +161,8 @@ def measure(asked, listener, stack):
     node, edge = start_nodes(asked, stack.enter_context(fresh_net(asked.program, "storm")))
     pipe, other_end = multiprocessing.Pipe()
     port = node.mqtt_port if listener == "mqtt" else node.link_port
-    crowd = multiprocessing.Process(target=storm_clients.run, args=(asked, listener, port, tls.files_of("crowd"), other_end))
+    crowd = multiprocessing.get_context("fork").Process(target=storm_clients.run,
+                                                        args=(asked, listener, port, tls.files_of("crowd"), other_end))
     crowd.start()
     stack.callback(crowd.join)
     stack.callback(crowd.kill)

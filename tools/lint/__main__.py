@@ -16,6 +16,7 @@ checks that passed.
 """
 import argparse
 import concurrent.futures
+import multiprocessing
 import os
 import pathlib
 import subprocess
@@ -126,8 +127,8 @@ def main():
     files = tracked_files()
     cpp = [name for name in files if name.endswith((".h", ".cc"))]
     faults = faults_of(cpp_format.fix, cpp) + faults_of(dashboard_lint.fix_format) if asked.fix else []
-    # These checks compute in Python, so they need processes to use several cores.
-    with concurrent.futures.ProcessPoolExecutor(min(linter.JOBS, 4)) as pool:
+    # These checks compute in Python, so they need processes to use several cores. Only a fork has the functions of this file.
+    with concurrent.futures.ProcessPoolExecutor(min(linter.JOBS, 4), multiprocessing.get_context("fork")) as pool:
         reports = [pool.submit(language.check, ROOT, files, set(changed_files(asked.base))),
                    pool.submit(check_structure, files, cpp, asked.lengths)]
         rules = [pool.submit(floors.check, ROOT, cpp),
