@@ -30,7 +30,7 @@ settings::Value& member_of(settings::Value& table, const std::string& key) {
 }  // namespace
 
 std::string with_own_settings(const Bundle& bundle, const std::string& present, const std::string& directory) {
-  const std::string text = bundle.configuration.value_or(present);
+  std::string text = bundle.configuration.value_or(present);
   settings::Value root = settings::read_tree(text);
   if (!is_invitation(root, bundle, directory) || !settings::parse(text, "gateway").settings) return text;
   if (!settings::add_machine_keys(root, settings::read_tree(present))) return text;
