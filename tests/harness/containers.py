@@ -37,19 +37,30 @@ for device in null zero random urandom; do attach /dev/$device /dev/$device; don
 """
 
 
+def own_root():
+    """Returns the Debian of this machine. A newer GCC points the link of libstdc++6 to a library that no package has."""
+    sys.path.append(str(TREE / "tools/container"))
+    from debian_root import DebianRoot
+
+    root = DebianRoot(pathlib.Path("/"))
+    for link in [path for path in root.owners if path.endswith("/libstdc++.so.6")]:
+        for path in link, link.removeprefix("/usr"):
+            root.owners.setdefault(root.resolve(path)[0], root.owners[link])
+    return root
+
+
 def build_image(program, folder):
     """Returns an image of this program, with the libraries and the etcd of this machine instead of those of Debian 13."""
     sys.path.append(str(TREE / "tools/container"))
     import contents
     import elf
     import oci
-    from debian_root import DebianRoot
 
     stripped = folder / "posthouse"
     subprocess.run(["strip", "-o", stripped, program], check=True)
     architecture = {"x86-64": "amd64", "arm64": "arm64"}[elf.architecture(stripped)]
     layout = oci.Layout(folder, "test", 1767225600, compression=1)
-    layers = [contents.system(DebianRoot(pathlib.Path("/")), stripped), contents.program(stripped)]
+    layers = [contents.system(own_root(), stripped), contents.program(stripped)]
     layout.add(architecture, layers, contents.PROCESS)
     layout.finish()
     layout.validate(architecture)

@@ -2,7 +2,6 @@
 `tools/dev package --portable`; without it, the tests make one of the program under test and the libraries of this machine.
 tests/package/try_portable.py tests the install script."""
 import os
-import pathlib
 import shutil
 import socket
 import ssl
@@ -11,7 +10,7 @@ import sys
 
 from harness import kafka, namespaces, readers, writers
 from harness.appending import append, text_of
-from harness.containers import TREE
+from harness.containers import TREE, own_root
 from harness.node import binary
 from harness.pki import Pki
 from harness.tls_gateway import library_has_tls_13
@@ -30,10 +29,9 @@ exec unshare --mount sh -ec '
 def build_archive(folder):
     sys.path.append(str(TREE / "tools/container"))
     import portable
-    from debian_root import DebianRoot
 
     subprocess.run(["strip", "-o", folder / "stripped", binary()], check=True)
-    return portable.write(portable.files(DebianRoot(pathlib.Path("/")), folder / "stripped", {}), folder, "test", 0, 0)
+    return portable.write(portable.files(own_root(), folder / "stripped", {}), folder, "test", 0, 0)
 
 
 @pytest.fixture(scope="module")
