@@ -72,7 +72,8 @@ SOURCES = {"wan": ("192.0.2.10", "2001:db8:1::10"), "lte": ("198.51.100.10", "20
 class Host:
     def __init__(self, image, folder):
         self.folder, self.environment = folder, image.environment
-        folder.mkdir()
+        for name in "data", "events":  # an appliance refuses directories that its node could not make
+            (folder / name).mkdir(parents=True)
         self.processes = [subprocess.Popen(image.command("echo; exec cat"), stdin=subprocess.PIPE, stdout=subprocess.PIPE)]
         assert self.processes[0].stdout.readline(), "the namespaces were not made"
         self.pid = self.processes[0].pid
