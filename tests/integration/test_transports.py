@@ -239,12 +239,13 @@ def test_who_writes_byte_by_byte_is_served(node, others):
 
 @short_connect_timeout
 def test_who_writes_too_slowly_has_the_time_that_everybody_has(node, others):
-    """CONNECT has to come within its time, and a packet within the keep-alive, however many bytes come meanwhile."""
+    """CONNECT has to come within its time, however many bytes come meanwhile. A later packet that stops halfway ends at
+    the keep-alive; test_small_devices.py has one that keeps arriving."""
     before = counters(node)
     late = [Wire(node, kind) for kind in TRANSPORTS]
     silent = [Wire(node, kind, 5).connect(f"silent-{kind}", keep_alive=2) for kind in TRANSPORTS]
     writers = {one: byte_by_byte(one, connect(4, "l" * 1000)) for one in late}
-    writers |= {one: byte_by_byte(one, publish(5, "t", bytes(5000))) for one in silent}
+    writers |= {one: byte_by_byte(one, publish(5, "t", bytes(5000))[:20]) for one in silent}
 
     def all_ended():
         for one in list(writers):
