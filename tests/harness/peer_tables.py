@@ -27,9 +27,16 @@ def check_only_unlisted_nodes_wait(net, shops, relay_table, senders_program):
     relay = shops.relay(far, input=http_input(net))
     nodes = {name: net.edge(name, [to], tls=shops.issue(name), input=http_input(net)).start()
              for name, to in (("direct", far), ("behind", relay), ("shop-1", relay))} | {"relay": relay}
+    # The alarm names only the origins whose events the receiver has seen, and the relay parks later ones behind the first.
+    assert senders.post(nodes["behind"], "/events/clicks", b"behind 0\n").status == 200
+
+    @eventually(seconds=60)
+    def _():
+        assert "certificate behind" in [one["about"] for one in far.status()["alarms"]]
     for number in range(20):
         for name, node in nodes.items():
-            assert senders.post(node, "/events/clicks", f"{name} {number}\n".encode()).status == 200
+            if (name, number) != ("behind", 0):
+                assert senders.post(node, "/events/clicks", f"{name} {number}\n".encode()).status == 200
         assert senders.post(nodes["shop-1"], "/events/debug", f"shop-1 {number}\n".encode()).status == 200
     expect_lines(far, "clicks", "shop-1", *(["relay"] if relay_table else []))
 
