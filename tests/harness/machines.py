@@ -83,7 +83,9 @@ class Machine:
         self.pid = site.hold("--mount", "--net", "--uts")
         (self.folder / "pid").write_text(str(self.pid))
         # A machine can change its host name, so the scripts find its folder by its namespace.
-        (site.folder / "namespaces" / os.readlink(f"/proc/{self.pid}/ns/uts")).symlink_to(self.folder)
+        link = site.folder / "namespaces" / os.readlink(f"/proc/{self.pid}/ns/uts")
+        link.unlink(missing_ok=True)  # the kernel can reuse the number of a machine that has ended
+        link.symlink_to(self.folder)
         site.switch(f"ip link add {name} type veth peer name eth0 netns {self.pid}; ip link set {name} master bridge up")
         subprocess.run([*ENTER.split(), str(self.pid), "sh", "-ec", f"echo {name} >/proc/sys/kernel/hostname; ip link set lo up; "
                         f"ip address add {address}/24 dev eth0; ip link set eth0 up"], check=True)
