@@ -3,8 +3,8 @@
 Three cores and a replicant run in network namespaces. Each sends 100 Mbit/s to the others, behind a queue of 200 ms."""
 import argparse
 import concurrent.futures
-import multiprocessing
 import itertools
+import multiprocessing
 import os
 import pathlib
 import statistics

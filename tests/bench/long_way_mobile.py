@@ -5,9 +5,9 @@ Each row runs in a process and in network namespaces of its own.
 """
 import collections
 import concurrent.futures
-import multiprocessing
 import fcntl
 import functools
+import multiprocessing
 import os
 import random
 import re
