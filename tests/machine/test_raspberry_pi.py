@@ -1,10 +1,12 @@
 """The ARM64 image on a Raspberry Pi. No emulator runs the firmware of a Pi 4, so the first tests hold the boot partition against
 Raspberry Pi's documentation (config.txt, the boot folder) and the release notes of its EEPROM.
 The other tests start a Pi 3, and run in order."""
+import contextlib
 import datetime
 import json
 import os
 import pathlib
+import socket
 import struct
 
 import build
@@ -110,6 +112,22 @@ def test_the_clock_starts_at_the_build_of_the_image(board, image, tmp_path):
     built = json.loads(image.with_suffix(".spdx.json").read_text())["creationInfo"]["created"]
     written = datetime.datetime.fromtimestamp((tmp_path / "counter").stat().st_mtime)  # mtools takes it as local time
     assert 0 < (written - datetime.datetime.fromisoformat(built.removesuffix("Z"))).total_seconds() < 2 * LIMIT
+
+
+def test_bytes_on_the_serial_pins_do_not_stop_the_start(board):
+    """A modem sends them. A space would open the menu of systemd-boot, and Ctrl-C would end the script of U-Boot."""
+    board.start()
+    with socket.socket(socket.AF_UNIX) as pins:
+        board.wait(lambda: pins.connect_ex(f"{board.folder}/pins") == 0, "the serial port", 120)
+
+        def has_started():
+            with contextlib.suppress(BlockingIOError):
+                pins.send(b" \x03", socket.MSG_DONTWAIT)
+            with contextlib.suppress(BlockingIOError):  # QEMU waits if nobody reads
+                pins.recv(1 << 20, socket.MSG_DONTWAIT)
+            return "EFI stub" in board.serial()
+        board.wait(has_started, "Linux", LIMIT)
+    board.power_cut()
 
 
 def test_a_kernel_that_crashes_uses_up_its_tries_and_the_old_version_returns(board):
