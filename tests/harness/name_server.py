@@ -12,10 +12,10 @@ def encoded(name):
 
 
 class NameServer(socketserver.UDPServer):
-    def __init__(self, port=0):
-        super().__init__(("127.0.0.1", port), None)
+    def __init__(self, port=0, host="127.0.0.1"):
+        super().__init__((host, port), None)
         self.silent = False
-        self.address, self.records = f"127.0.0.1:{self.server_address[1]}", []
+        self.address, self.records = f"{host}:{self.server_address[1]}", []
         threading.Thread(target=self.serve_forever, daemon=True).start()
 
     def __exit__(self, *_):
