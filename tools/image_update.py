@@ -8,6 +8,7 @@ command line in the UKI. Keys are EC keys on P-256:
     openssl ec -in update.key -pubout -out update.pub        (into update-keys/ of the image)
 """
 import argparse
+import base64
 import hashlib
 import json
 import os
@@ -17,9 +18,12 @@ import subprocess
 import sys
 import tempfile
 import tomllib
+import zlib
 
 FORMAT = 1
 CHUNK = 1024 * 1024
+BLOCK = 4096
+MANIFEST_MAX = 1024 * 1024
 
 
 def chunks_of(path):
@@ -30,9 +34,16 @@ def chunks_of(path):
             yield None if chunk == zeros[: len(chunk)] else chunk
 
 
+def index_of(path: str) -> str:
+    """Returns the sums by which a machine finds the blocks that it has already."""
+    blocks = (chunk[end - BLOCK:end] for chunk in filter(None, chunks_of(path)) for end in range(BLOCK, len(chunk) + 1, BLOCK))
+    return base64.b64encode(b"".join(zlib.crc32(block).to_bytes(4, "big") + hashlib.sha256(block).digest()[:4]
+                                     for block in blocks)).decode()
+
+
 def describe(path):
     digests = ["" if chunk is None else hashlib.sha256(chunk).hexdigest() for chunk in chunks_of(path)]
-    return {"bytes": os.path.getsize(path), "chunk_bytes": CHUNK, "chunks": digests}
+    return {"bytes": os.path.getsize(path), "chunk_bytes": CHUNK, "chunks": digests, "blocks": index_of(path)}
 
 
 def der_integers(der):
@@ -91,6 +102,8 @@ def main():
         "parts": {name: describe(path) for name, path in parts.items()},
     }
     text = json.dumps(manifest, separators=(",", ":")).encode()
+    if len(text) > MANIFEST_MAX:
+        sys.exit(f"the parts are too large: their index makes a manifest of {len(text)} bytes, and machines accept {MANIFEST_MAX}")
     start = b"PHUPDATE" + struct.pack("<II", FORMAT, len(text))
     with open(args.output + ".new", "wb") as output:
         output.write(start + sign(start + text, args.key) + text)

@@ -1,8 +1,10 @@
 #include "cli/image.h"
 
 #include <fmt/core.h>
+#include <unistd.h>
 
 #include <CLI/CLI.hpp>
+#include <cerrno>
 #include <cstdio>
 #include <memory>
 
@@ -19,12 +21,13 @@
 #include "host/update/client.h"
 #include "host/update/health.h"
 #include "host/update/interfaces.h"
+#include "host/update/small_file.h"
 
 namespace ph::cli {
 namespace {
 
 struct ImageOptions {
-  std::string place, rate, disk;
+  std::string place, older, rate, disk;
   bool json = false, allow_downgrade = false, reboot = false, yes = false, dry_run = false, force = false;
   unsigned within_seconds = 180, steady_seconds = 10;
 };
@@ -38,6 +41,16 @@ int image_update(const ImageOptions& o) {
   }
   const update::SendOptions options{rate, o.allow_downgrade, o.reboot};
   return print(update::send_update(helper_actions(), o.place, options), o.json);
+}
+
+int image_diff(const ImageOptions& o) {
+  if (::isatty(STDOUT_FILENO))
+    return report_error(kInvalid, {"cli.bad_input", "pass the output to a file, or to `posthouse image update -`"});
+  const auto written = update::write_small_file(o.older, o.place, [](ByteView bytes) -> Result<> {
+    if (std::fwrite(bytes.data(), 1, bytes.size(), stdout) == bytes.size() && std::fflush(stdout) == 0) return {};
+    return fail_errno(update::disk_errors::failed, "standard output", errno);
+  });
+  return written ? kDone : report_error(kFailed, written.error());
 }
 
 int health(const ImageOptions& o) {
@@ -80,9 +93,17 @@ void add_update_verb(CLI::App& image, int& code, const std::shared_ptr<ImageOpti
   update->add_flag("--reboot", o->reboot, "restart the machine with the new version");
   update->add_flag("--json", o->json, "as JSON");
   update->footer(
+      "From an address, only the blocks that the running version lacks are downloaded. "
       "After an interruption, the same command continues the update. The new version must pass the health gate; "
       "otherwise the machine rolls back to the version that runs now.");
   update->callback([o, &code] { code = image_update(*o); });
+}
+
+void add_diff_verb(CLI::App& image, int& code, const std::shared_ptr<ImageOptions>& o) {
+  CLI::App* diff = image.add_subcommand("diff", "print a small update for `image update`; runs on any machine");
+  diff->add_option("OLD", o->older, "update file of the version that the appliance runs")->required();
+  diff->add_option("NEW", o->place, "update file of the new version")->required();
+  diff->callback([o, &code] { code = image_diff(*o); });
 }
 
 }  // namespace
@@ -113,6 +134,7 @@ void add_image_verbs(CLI::App& app, int& code) {
   };
   action("list", "versions in both slots, their state, and the one that starts next", "image-list");
   add_update_verb(*image, code, o);
+  add_diff_verb(*image, code, o);
   action("mark-good", "keep the running version without the health gate", "image-good");
   CLI::App* rollback = action("rollback", "start the version in the other slot at the next boot", "image-rollback");
   CLI::Option* reboot = rollback->add_flag("--reboot", o->reboot, "restart the machine now");

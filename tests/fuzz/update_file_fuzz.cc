@@ -22,6 +22,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
       sum += part->bytes_of(i);
     }
     PH_ASSERT(sum == part->bytes, "the chunks are the part");
+    PH_ASSERT(part->blocks.size() * kBlockBytes <= part->payload_bytes(), "the index ends with the chunks");
     bytes += sum;
   }
   PH_ASSERT(header->manifest.payload_bytes() <= bytes, "only zeros are left out");

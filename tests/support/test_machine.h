@@ -19,6 +19,9 @@
 namespace ph::update {
 
 inline constexpr uint64_t kTestRootBytes = 5ULL << 20, kTestVerityBytes = 1ULL << 20;
+inline constexpr uint64_t kTestNewBytes = 200'000;  // in the root of an update that is `like_running`
+/// Its download: also the whole kernel image, the header, and the blocks at the edges of each change.
+inline constexpr uint64_t kTestSmallMax = kTestNewBytes + 1'200'000 + 100'000;
 
 /// Returns what make() returned for the same key before: the tests share bytes that are slow to make.
 template <class Make>
@@ -61,6 +64,7 @@ struct UpdateFile {
   std::string readable_from = "1.0.0";
   std::string key = "first";
   unsigned seed = 7;
+  bool like_running = false;  // most bytes are those of the running version, at other offsets
 };
 
 class TestMachine : public ::testing::Test {
@@ -118,15 +122,28 @@ class TestMachine : public ::testing::Test {
     root_.resize(kTestRootBytes);
     verity_ = noise(700'000, update.seed + 2);
     uki_ = noise(1'200'000, update.seed + 3);
+    if (update.like_running) {
+      const std::string& running = noise(kTestRootBytes, 2);
+      root_ = running.substr(0, 500'000) + noise(kTestNewBytes / 2, update.seed) +
+              running.substr(2'000'001, 2'000'000) + noise(kTestNewBytes / 2, update.seed + 1) +
+              running.substr(700'003, 1'494'304);  // ends with a chunk
+      root_.resize(kTestRootBytes);
+      verity_ = noise(kTestVerityBytes, 3).substr(32);
+    }
     io::write_file(files_ / "root.raw", root_);
     io::write_file(files_ / "verity.raw", verity_);
     io::write_file(files_ / "uki.efi", uki_);
     const std::string path = files_ / "posthouse_" + update.version + ".update";
+    sign_parts(path, update);
+    return path;
+  }
+
+  /// Writes an update file of root.raw, verity.raw and uki.efi.
+  void sign_parts(const std::string& path, const UpdateFile& update) {
     must_run({source_folder() + "/tools/image_update.py", path, "--version", update.version, "--arch",
               update.architecture, "--root", files_ / "root.raw", "--verity", files_ / "verity.raw", "--uki",
               files_ / "uki.efi", "--root-hash", update.root_hash, "--readable-from", update.readable_from, "--key",
               files_ / "secret/" + update.key});
-    return path;
   }
 
   void set_state(VersionState state, const std::string& hash = {}) {

@@ -2,12 +2,14 @@
 
 #include <fmt/core.h>
 
+#include "base/base64.h"
 #include "codec/json/read.h"
 #include "host/helper/command.h"
 #include "host/update/boot_files.h"
 #include "host/update/copy.h"
 #include "host/update/health.h"
 #include "host/update/install.h"
+#include "host/update/reuse.h"
 #include "host/update/version.h"
 #include "host/update/versions.h"
 #include "io/config_file.h"
@@ -72,13 +74,20 @@ HelperAnswer plan(const OpenMachine& open, HelperRequest& request) {
   if (!header) return answer_of(header.error());
   auto found = plan_update(open.machine, *header, options_of(request));
   if (!found) return answer_of(found.error());
-  return done("version " + header->manifest.version + (found->running ? " is running" : " can be installed"),
-              {{"version", header->manifest.version},
-               {"running", found->running},
-               {"resume_bytes", found->resume_bytes},
-               {"bytes", header->manifest.payload_bytes()}});
+  HelperAnswer answer =
+      done("version " + header->manifest.version + (found->running ? " is running" : " can be installed"),
+           {{"version", header->manifest.version},
+            {"running", found->running},
+            {"resume_bytes", found->resume_bytes},
+            {"bytes", header->manifest.payload_bytes()},
+            {"running_hash", open.machine.root_hash}});
+  if (request.flag("search") && !found->running)
+    answer.document["copies"] = security::base64_encode(
+        encode_copies(find_copies(header->manifest, running_base(open.machine), found->resume_bytes)));
+  return answer;
 }
 
+/// The body has the header, the copies, and the missing ranges behind `resume_bytes`.
 HelperAnswer update(const OpenMachine& open, HelperRequest& request, const host::Progress& progress,
                     const PreviewBoot& preview) {
   auto header = read_header(body_of(request));
@@ -89,8 +98,11 @@ HelperAnswer update(const OpenMachine& open, HelperRequest& request, const host:
   if (effects.exit != 0) return unreadable(effects, version);
   const json::value* resume = request.arguments.if_contains("resume_bytes");
   const int64_t bytes = resume && resume->is_int64() ? std::max<int64_t>(resume->get_int64(), 0) : 0;
-  auto installed = install_update(open.machine, *header, options_of(request), static_cast<uint64_t>(bytes),
-                                  body_of(request), progress);
+  auto copies = read_copies(body_of(request), header->manifest);
+  if (!copies) return answer_of(copies.error());
+  const auto present = static_cast<uint64_t>(bytes);
+  const ReadBytes payload = assemble(std::move(*copies), running_base(open.machine), present, body_of(request));
+  auto installed = install_update(open.machine, *header, options_of(request), present, payload, progress);
   if (!installed) return answer_of(installed.error());
   return with_effects(done("installed; " + restart(request, version), {{"version", version}}), effects);
 }

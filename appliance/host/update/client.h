@@ -1,5 +1,5 @@
-// The unprivileged half of `posthouse image update`: reads the update, and sends the parts that are not yet on the disk
-// to the root helper.
+// The unprivileged half of `posthouse image update`: reads the update, and sends the parts that neither slot has to
+// the root helper.
 #pragma once
 
 #include <string>
@@ -14,7 +14,7 @@ struct SendOptions {
   bool reboot = false;
 };
 
-/// Installs the update at `place`: a file, "-" or an address.
+/// Installs the update at `place`: a whole or small file, "-" or an address.
 host::HelperAnswer send_update(const host::HelperActions& actions, const std::string& place,
                                const SendOptions& options);
 

@@ -19,8 +19,9 @@
 namespace ph::update {
 namespace {
 
-/// Written bytes after which the disk is synced: the daemon's own syncs must not wait for a whole slot.
-constexpr uint64_t kSyncEvery = 16ULL * 1024 * 1024;
+/// Written bytes after which the disk is synced. A power cut costs their download again, and the daemon's own syncs
+/// wait for them.
+constexpr uint64_t kSyncEvery = 1024ULL * 1024;
 constexpr uint64_t kSearchStep = 4ULL * 1024 * 1024;
 constexpr std::string_view kEmptyLabel = "_empty";
 

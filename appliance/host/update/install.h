@@ -28,6 +28,7 @@ inline constexpr ErrorCode failed_before{"update.failed_before"};
 inline constexpr ErrorCode skips_version{"update.skips_version"};
 inline constexpr ErrorCode too_large{"update.too_large"};
 inline constexpr ErrorCode damaged{"update.damaged"};
+inline constexpr ErrorCode other_base{"update.other_base"};  // a small update file does not fit the running build
 inline constexpr ErrorCode locks_data{"update.locks_data"};
 inline constexpr ErrorCode unreadable_configuration{"update.unreadable_configuration"};
 inline constexpr ErrorCode unreadable_data{"update.unreadable_data"};

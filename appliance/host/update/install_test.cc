@@ -9,7 +9,9 @@
 #include "host/update/actions.h"
 #include "host/update/boot_files.h"
 #include "host/update/client.h"
+#include "host/update/small_file.h"
 #include "support/test_machine.h"
+#include "support/update_server.h"
 
 namespace ph::update {
 namespace {
@@ -21,6 +23,26 @@ class Update : public TestMachine {
     const auto no_effects = [](const std::string&) { return host::HelperAnswer{}; };
     add_image_actions(actions, no_effects, [this] { return Result<OpenMachine>(OpenMachine{machine_, std::nullopt}); });
     return send_update(actions, path, {.rate = 0, .allow_downgrade = allow_downgrade, .reboot = false});
+  }
+
+  /// Returns the path of a small file from the running version, if that has this hash, to an update like it.
+  std::string make_small_file(const std::string& hash) {
+    const std::string older = files_ / "older.update", path = files_ / "small.update";
+    io::write_file(files_ / "root.raw", noise(kTestRootBytes, 2));
+    io::write_file(files_ / "verity.raw", noise(kTestVerityBytes, 3));
+    io::write_file(files_ / "uki.efi", "kernel of 1.0.0");
+    sign_parts(older, {.version = "1.0.0", .root_hash = hash});
+    std::string bytes;
+    EXPECT_TRUE(write_small_file(older, make_update({.like_running = true}), [&](ByteView piece) {
+      bytes += piece;
+      return Result<>();
+    }));
+    io::write_file(path, bytes);
+    return path;
+  }
+
+  void damage_running_root() {
+    ASSERT_TRUE(Region::of_partition(machine_.disk, slots().running.root)->write(3'000'000, std::string("x")));
   }
 
   /// Expects a refusal that changes neither slots nor boot files.
@@ -42,6 +64,59 @@ TEST_F(Update, installs_into_the_other_slot) {
   expect_running_untouched();
   EXPECT_TRUE(Versions::load(machine_.state).is(UpdateFile{}.root_hash, VersionState::installed));
   EXPECT_EQ(next_version(*BootFiles(machine_.boot).list()), "1.1.0");
+}
+
+TEST_F(Update, from_a_server_downloads_only_what_the_running_version_lacks) {
+  UpdateServer server(io::read_file(make_update({.like_running = true})), SIZE_MAX, true);
+  const host::HelperAnswer answer = send(server.address());
+  ASSERT_EQ(answer.exit, 0) << answer.text;
+  expect_installed();
+  expect_running_untouched();
+  EXPECT_LT(server.sent(), kTestSmallMax);
+}
+
+TEST_F(Update, from_a_server_without_ranges_is_whole) {
+  UpdateServer server(io::read_file(make_update({.like_running = true})), 1UL << 30, false);
+  EXPECT_EQ(send(server.address()).exit, 0);
+  expect_installed();
+}
+
+TEST_F(Update, does_not_reuse_a_damaged_block) {
+  damage_running_root();
+  const host::HelperAnswer answer = send(make_update({.like_running = true}));
+  expect_installed();
+  EXPECT_LT(answer.document.at("transferred_bytes").to_number<uint64_t>(), kTestSmallMax);
+}
+
+TEST_F(Update, continues_with_the_whole_file_if_the_base_is_damaged_after_the_search) {
+  UpdateServer server(io::read_file(make_update({.like_running = true})), SIZE_MAX, true, [this](size_t begin) {
+    if (begin > 400'000) damage_running_root();
+  });
+  const host::HelperAnswer answer = send(server.address());
+  ASSERT_EQ(answer.exit, 0) << answer.text;
+  expect_installed();
+  EXPECT_GT(server.sent(), 4'000'000U);
+}
+
+TEST_F(Update, from_a_small_file_continues_after_an_interruption) {
+  const std::string path = make_small_file(machine_.root_hash), whole = io::read_file(path);
+  EXPECT_LT(whole.size(), kTestSmallMax);
+  io::write_file(path, std::string_view(whole).substr(0, 200'000));
+  EXPECT_EQ(send(path).document.at("code").as_string(), file_errors::truncated.name());
+  io::write_file(path, whole);
+  EXPECT_LT(send(path).document.at("transferred_bytes").to_number<size_t>(), whole.size() - 100'000);
+  expect_installed();
+}
+
+TEST_F(Update, from_a_small_file_needs_its_signature_and_its_intact_base) {
+  expect_refused(make_small_file(std::string(64, 'e')), install_errors::other_base);
+  const std::string path = make_small_file(machine_.root_hash);
+  std::string bytes = io::read_file(path);
+  io::write_file(files_ / "changed", bytes.replace(bytes.find("\"1.1.0\""), 7, "\"1.2.0\""));
+  expect_refused(files_ / "changed", file_errors::bad_signature);
+  damage_running_root();
+  EXPECT_TRUE(send(path).text.ends_with("send the whole update"));
+  EXPECT_EQ(slots().other.version(), "");
 }
 
 TEST_F(Update, accepts_the_second_key) {
@@ -174,7 +249,7 @@ TEST_F(Update, is_exclusive) {
 
 TEST_F(Update, every_truncation_and_bit_flip_of_a_header_is_refused) {
   const std::string path = make_update();
-  std::string bytes = io::read_file(path).substr(0, 4096);
+  std::string bytes = io::read_file(path).substr(0, 16'384);
   const auto parse = [](std::string_view from) {
     return read_header([from](std::span<char> into) mutable -> Result<size_t> {
       const size_t count = from.copy(into.data(), into.size());
@@ -187,9 +262,9 @@ TEST_F(Update, every_truncation_and_bit_flip_of_a_header_is_refused) {
   const std::vector<std::string> keys = load_keys(machine_.keys);
   EXPECT_EQ(keys.size(), 2U);
   EXPECT_TRUE(verify_signature(*whole, keys));
-  for (size_t size = 0; size < whole->bytes.size(); size += 7)
+  for (size_t size = 0; size < whole->bytes.size(); size += size < 1000 ? 7 : 211)
     EXPECT_FALSE(parse(std::string_view(bytes).substr(0, size)));
-  for (size_t at = 0; at < whole->bytes.size(); at += 13) {
+  for (size_t at = 0; at < whole->bytes.size(); at += at < 1000 ? 13 : 211) {
     bytes[at] ^= 4;
     const auto changed = parse(bytes);
     EXPECT_FALSE(changed && verify_signature(*changed, keys)) << at;

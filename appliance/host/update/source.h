@@ -13,11 +13,13 @@
 #include <vector>
 
 #include "base/result.h"
+#include "host/update/update_file.h"
 
 namespace ph::update {
 
 namespace source_errors {
 inline constexpr ErrorCode failed{"update.source_failed"};
+inline constexpr ErrorCode no_ranges{"update.no_ranges"};  // the server sends only whole files
 }  // namespace source_errors
 
 /// Interruptions without a received byte between them, after which a download fails.
@@ -36,6 +38,10 @@ class UpdateSource {
   virtual Result<size_t> read(std::span<char> into) = 0;
   /// Continues `count` bytes later, without a transfer of them if the source allows that.
   virtual Result<> skip(uint64_t count) = 0;
+  /// Returns false for a stream, which transfers each byte.
+  virtual bool can_select() const = 0;
+  /// Makes read() return only these ranges of the file, one after the other. None is empty. skip() is then invalid.
+  virtual void select(std::vector<Range> ranges) = 0;
 
   /// Opens a file, "-" (standard input) or an address http:// or https://.
   static Result<std::unique_ptr<UpdateSource>> open(const std::string& place);

@@ -1,7 +1,9 @@
 #include "host/update/update_file.h"
 
+#include <bit>
 #include <boost/json.hpp>
 
+#include "base/base64.h"
 #include "base/coding.h"
 #include "codec/json/read.h"
 #include "host/update/version.h"
@@ -44,6 +46,11 @@ Result<Part> parse_part(const json::object& parts, std::string_view name) {
     part.chunks.emplace_back(entry.get_string());
   }
   if (part.chunks.size() != (part.bytes + chunk - 1) / chunk) return bad(name);
+  if (!object.contains("blocks")) return part;
+  const std::string index = security::base64_decode(text_field(object, "blocks")).value_or("");
+  if (index.size() != part.payload_bytes() / kBlockBytes * sizeof(BlockSum)) return bad(name);
+  for (size_t at = 0; at < index.size(); at += sizeof(BlockSum))
+    part.blocks.push_back(std::byteswap(load_fixed<BlockSum>(index.data() + at)));
   return part;
 }
 
@@ -73,12 +80,15 @@ uint32_t Part::bytes_of(size_t chunk) const {
   return static_cast<uint32_t>(std::min<uint64_t>(chunk_bytes, bytes - chunk * uint64_t{chunk_bytes}));
 }
 
-uint64_t Manifest::payload_bytes() const {
+uint64_t Part::payload_bytes() const {
   uint64_t sum = 0;
-  for (const Part* part : parts())
-    for (size_t i = 0; i < part->chunks.size(); ++i)
-      if (!part->chunks[i].empty()) sum += part->bytes_of(i);
+  for (size_t i = 0; i < chunks.size(); ++i)
+    if (!chunks[i].empty()) sum += bytes_of(i);
   return sum;
+}
+
+uint64_t Manifest::payload_bytes() const {
+  return root.payload_bytes() + verity.payload_bytes() + uki.payload_bytes();
 }
 
 std::string Manifest::root_uuid() const {

@@ -11,6 +11,9 @@
 // The manifest lists the SHA-256 of each chunk, so each chunk is verified before it is written, and an interrupted
 // update continues behind the last chunk that the disk holds. A chunk that consists of zeros is not in the file. Chunks
 // are not compressed: root file system, kernel and initrd are compressed already.
+//
+// A part may have an index, `blocks`: base64 of a big-endian BlockSum for each full block of its chunks in the file.
+// With it, a machine leaves out the blocks that it has (reuse.h). Release 0.4.0 ignores the index.
 #pragma once
 
 #include <array>
@@ -38,13 +41,24 @@ inline constexpr size_t kHeaderBytes = 80;
 inline constexpr uint32_t kManifestMax = 1024 * 1024;
 inline constexpr uint32_t kChunkMax = 4 * 1024 * 1024;
 inline constexpr uint64_t kPartMax = 4ULL * 1024 * 1024 * 1024;
+inline constexpr uint32_t kBlockBytes = 4096;
+
+/// The CRC-32 of a block, followed by the first four bytes of its SHA-256.
+using BlockSum = uint64_t;
+
+struct Range {
+  uint64_t offset = 0, bytes = 0;
+};
 
 struct Part {
   uint64_t bytes = 0;
   uint32_t chunk_bytes = 0;         // of each chunk but the last one
   std::vector<std::string> chunks;  // SHA-256, lower-case hex; empty: the chunk consists of zeros
+  std::vector<BlockSum> blocks;     // empty: the part has no index
 
   uint32_t bytes_of(size_t chunk) const;
+  /// Returns the length of its chunks in the file.
+  uint64_t payload_bytes() const;
 };
 
 struct Manifest {
@@ -57,6 +71,8 @@ struct Manifest {
   std::array<const Part*, 3> parts() const { return {&root, &verity, &uki}; }
   /// Returns the length of all chunks that the file contains.
   uint64_t payload_bytes() const;
+  /// A version whose own update has an index can also use that of a later one.
+  bool has_index() const { return !root.blocks.empty(); }
   /// Returns the UUIDs of the two partitions: the kernel finds them by the halves of the root hash.
   std::string root_uuid() const;
   std::string verity_uuid() const;
