@@ -1,5 +1,6 @@
-"""The way of an update from the operator to gateways. tests/machine/test_fleet.py installs them."""
+"""The way of an update from the operator to gateways. tests/machine/test_managed_fleet.py installs them."""
 import concurrent.futures
+import re
 import subprocess
 import time
 
@@ -10,19 +11,26 @@ from harness.waiting import wait_until
 import pytest
 
 
-@pytest.fixture
-def update(shops, rng):
-    """An update file of 3 MB."""
-    part, path = shops.folder / "part", shops.folder / "next.update"
-    part.write_bytes(rng.randbytes(1_000_000))
-    subprocess.run([TREE / "tools/image_update.py", path, "--version", "9.0.0", "--arch", "x86-64", "--root", part,
-                    "--verity", part, "--uki", part, "--root-hash", "c" * 64, "--readable-from", "0.1.0",
-                    "--key", shops.folder / "plan.key"], check=True)
+def write_update(shops, name, version, root, rest, readable_from="0.1.0"):
+    path = shops.folder / name
+    (shops.folder / "root").write_bytes(root)
+    (shops.folder / "rest").write_bytes(rest)
+    subprocess.run([TREE / "tools/image_update.py", path, "--version", version, "--arch", "x86-64", "--root", "root",
+                    "--verity", "rest", "--uki", "rest", "--root-hash", "c" * 64, "--readable-from", readable_from,
+                    "--key", "plan.key"], cwd=shops.folder, check=True)
     return path
 
 
-def piece(gateway, digest, offset, damaged=False):
-    return managed.ask_as_agent(gateway, managed.UPDATE, link.sized(digest) + link.varint(offset) + bytes([damaged]))
+@pytest.fixture
+def update(shops, rng):
+    """An update file of 3 MB."""
+    part = rng.randbytes(1_000_000)
+    return write_update(shops, "next.update", "9.0.0", part, part)
+
+
+def piece(gateway, digest, offset, damaged=False, size=0):
+    request = link.sized(digest) + link.varint(offset) + bytes([damaged]) + (link.varint(size) if size else b"")
+    return managed.ask_as_agent(gateway, managed.UPDATE, request)
 
 
 def download(gateway, digest, offset=0):
@@ -51,6 +59,66 @@ def test_an_update_crosses_the_way_to_a_relay_once_and_at_its_rate(shops, update
     assert relay.status()["fleet"]["update_bytes"] == len(whole)
     assert download(gateways[0], digest) == whole
     assert relay.status()["fleet"]["update_bytes"] == len(whole)
+
+
+def test_only_the_pieces_of_a_small_update_cross_the_way_to_a_relay_and_once(shops, update):
+    digest, relay, gateways = behind_a_relay(shops, update, 2)
+    whole, wanted = update.read_bytes(), [(2_900_000, 4096), (70_001, 40_000), (2_900_000, 100)]
+
+    def check(gateway, crossings, damaged=False):
+        for number, (offset, size) in enumerate(wanted):
+            assert piece(gateway, digest, offset, damaged and number == 0, size) == (200, whole[offset:offset + size])
+        assert relay.status()["fleet"]["update_bytes"] == crossings * sum(size for _, size in wanted)
+
+    for gateway in gateways:
+        check(gateway, 1)
+    copy = relay.data / f"fleet/updates/{digest}.pieces.part"
+    copy.write_bytes(bytes(copy.stat().st_size))
+    check(gateways[0], 2, damaged=True)
+    copy.unlink()
+    for gateway in gateways:
+        check(gateway, 3)
+    assert piece(gateways[0], digest, 0, size=1 << 40) == (200, whole[:48 * 1024])
+
+
+def test_apply_states_the_download_of_each_version(shops, rng):
+    manager = shops.add_manager().start()
+    (gateway,) = shops.start_gateways("shop-1")
+    version = re.search(r"\d+\.\d+\.\d+", subprocess.check_output([gateway.program, "version"], text=True))[0]
+    root, rest = rng.randbytes(2_000_000), rng.randbytes(500_000)
+    roots = {"8.0.0": rng.randbytes(270_001) + root}
+    roots["9.0.0"] = roots["8.0.0"] + rng.randbytes(380_000)
+    updates = [write_update(shops, "8.update", "8.0.0", roots["8.0.0"], rest),
+               write_update(shops, "9.update", "9.0.0", roots["9.0.0"], rest, readable_from="8.0.0")]
+    for one in updates:
+        must(manager, "fleet", "upload", one)
+    (shops.folder / "notes.update").write_text("no update")
+
+    def stated(updates, *options):
+        shops.describe([gateway], updates=[one.name for one in updates])
+        return run(manager, "fleet", "apply", *options, text=shops.sign(*options).stdout).stdout
+
+    whole = f"download from {version} to 8.0.0 (x86-64): at most 3.3 MB for each of 1 gateway\n"
+    wait_until(lambda: whole in stated(updates[:1], "--dry-run"), step=0.5)  # the first report has the version
+    write_update(shops, "running.update", version, root, rest)
+    assert f"download from {version} to 8.0.0 (x86-64): 0.3 MB for each" in stated(updates[:1], "--dry-run")
+    assert f"download from {version} to 9.0.0 (x86-64): 0.7 MB for each" in stated(updates)
+
+
+def test_diff_writes_what_the_older_file_lacks_and_refuses_bad_files(shops, rng):
+    root, rest = rng.randbytes(2_000_000), rng.randbytes(500_000)
+    old = write_update(shops, "old.update", "8.0.0", root, rest)
+    new = write_update(shops, "new.update", "9.0.0", rng.randbytes(100_001) + root, rest)
+
+    def diff():
+        return subprocess.run([shops.net.program, "image", "diff", old, new], capture_output=True)
+
+    assert 100_000 < len(diff().stdout) < 130_000
+    whole = new.read_bytes()
+    for content, error in ((whole[:-1], "ends early"), (whole[:-1] + bytes([whole[-1] ^ 1]), "is damaged"), (b"text", "not an update")):
+        new.write_bytes(content)
+        done = diff()
+        assert (done.returncode, done.stdout) == (1, b"") and re.search(f"new.update.* {error}", done.stderr.decode())
 
 
 def test_a_relay_replaces_a_damaged_copy(shops, update):

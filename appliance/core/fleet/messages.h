@@ -158,7 +158,10 @@ struct PieceRequest {
   std::string digest;
   uint64_t offset = 0;
   bool damaged = false;  // earlier pieces were wrong, so relays drop their copy
-  PH_FIELDS(digest, offset, damaged)
+  uint64_t bytes = 0;    // of a piece of a small update. 0: the file is read in order. Release 0.4.0 ignores it
+  PH_FIELDS(digest, offset, damaged, peer::kMayEnd, bytes)
+
+  uint64_t update_bytes() const { return bytes == 0 || bytes > kUpdatePiece ? kUpdatePiece : bytes; }
 };
 
 /// The body with which the fleet agent passes a request to the node of its machine.

@@ -123,6 +123,14 @@ struct NeededRelease {
   PH_FIELDS(setting, since)
 };
 
+/// The bytes that a gateway downloads for an update. They inform the operator, and are not signed.
+struct Download {
+  std::string digest;  // of the update
+  std::string from;    // the running version; empty: the whole update
+  uint64_t bytes = 0;
+  PH_FIELDS(digest, from, bytes)
+};
+
 struct GroupBundle {
   std::string group;
   uint64_t serial = 0;
@@ -131,7 +139,9 @@ struct GroupBundle {
   std::vector<std::string> plans;  // each a SignedPlan
   std::vector<NeededRelease> needs;
   std::string content{};  // digest of the signer, the rules and the plans without their serial; empty: unknown
-  PH_FIELDS(group, serial, rules, documents, plans, peer::kMayEnd, needs, peer::kMayEnd, content)
+  std::vector<Download> downloads{};
+  PH_FIELDS(group, serial, rules, documents, plans, peer::kMayEnd, needs, peer::kMayEnd, content, peer::kMayEnd,
+            downloads)
 };
 
 /// The plans that the operator's directory had a record of at the signing. It finds accidents, and is not signed.

@@ -473,11 +473,11 @@ Result<> FleetAgent::install(const fleet::PlanUpdate& planned) {
   // The health gate has the boot partition meanwhile.
   if (!update::Versions::load(system_.machine->state).is(system_.machine->root_hash, update::VersionState::good))
     return fail(update::install_errors::not_blessed, "the running version waits for its health gate");
-  const FetchPiece fetch = [&](uint64_t offset) -> Result<std::string> {
+  const FetchPiece fetch = [&](uint64_t offset, uint64_t bytes) -> Result<std::string> {
     if (state_.phase == Phase::loading && io::steady_now() > permitted_at_ + config_.settings.fleet.poll)
       PH_TRY(permission(Phase::loading));
-    PH_ASSIGN(std::string piece,
-              line_.ask({link::Ask::Kind::update, peer::pack(fleet::PieceRequest{planned.digest, offset, damaged_})}));
+    PH_ASSIGN(std::string piece, line_.ask({link::Ask::Kind::update,
+                                            peer::pack(fleet::PieceRequest{planned.digest, offset, damaged_, bytes})}));
     damaged_ = false;
     state_.detail.clear();
     return piece;
@@ -485,14 +485,14 @@ Result<> FleetAgent::install(const fleet::PlanUpdate& planned) {
   if (state_.phase == Phase::loading) {
     PH_TRY(permission(Phase::loading));
     PH_ASSIGN(const update::OpenMachine open, system_.open_machine());
-    PH_ASSIGN(state_.staged, stage_update(open.machine, planned, fetch));
+    PH_ASSIGN(state_.staged, download_.stage(open.machine, planned, fetch));
     return enter(Phase::waiting, in_window() ? "" : "the restart waits for fleet.window");
   }
   if (!in_window()) return {};
   PH_TRY(begin_change());
   {
     PH_ASSIGN(const update::OpenMachine open, system_.open_machine());
-    PH_TRY(activate_update(open.machine, planned, fetch));
+    PH_TRY(download_.activate(open.machine, planned, fetch));
   }
   return std::unexpected(system_.reboot());
 }

@@ -78,6 +78,7 @@ class FleetAgent {
     std::optional<Instant> seen_at;  // nullopt: the clock is paused
   } fault_;                          // during the soak time
   Instant permitted_at_{};
+  UpdateDownload download_;
   bool damaged_ = false;  // the last download
   bool news_ = false;     // the manager lacks the present state
   unsigned failures_ = 0;

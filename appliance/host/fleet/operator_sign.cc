@@ -11,6 +11,7 @@
 #include "core/settings/hazards.h"
 #include "core/settings/secrets.h"
 #include "core/settings/tree.h"
+#include "host/fleet/download_sizes.h"
 #include "host/fleet/file_packer.h"
 #include "host/fleet/listed_names.h"
 #include "host/fleet/operator_directory.h"
@@ -167,6 +168,10 @@ class Signer {
         serial_,
         {group.waves, group.failures_max, group.at_once, static_cast<uint64_t>(group.silent_after / 1ms)}};
     PH_ASSIGN(fleet::Plan plan, shared_plan(group, out.documents));
+    for (const std::string& update : group.updates) {
+      PH_ASSIGN(const auto sizes, download_sizes(path(update)));
+      out.downloads.insert(out.downloads.end(), sizes.begin(), sizes.end());
+    }
     const std::string file = path(group.template_file);
     std::optional<settings::Value> source;
     if (!group.template_file.empty()) {

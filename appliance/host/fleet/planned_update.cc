@@ -2,8 +2,11 @@
 
 #include <algorithm>
 
+#include "base/log.h"
+#include "core/fleet/messages.h"
 #include "host/fleet/request_line.h"
 #include "host/update/install.h"
+#include "host/update/reuse.h"
 #include "host/update/version.h"
 
 namespace ph::host {
@@ -11,31 +14,33 @@ namespace {
 
 constexpr ErrorCode kHeldBack{"fleet.held_back"};
 
+/// Reads ranges of the update file, one after the other.
 class PieceReader {
  public:
-  explicit PieceReader(const FetchPiece& fetch) : fetch_(fetch) {}
+  PieceReader(const FetchPiece& fetch, std::vector<update::Range> ranges, bool small)
+      : fetch_(fetch), ranges_(std::move(ranges)), small_(small) {}
 
   Result<size_t> operator()(std::span<char> into) {
-    if (offset_ + into.size() >= held_end_) return fail(kHeldBack);
+    if (next_ == ranges_.size()) return 0UL;
+    update::Range& range = ranges_[next_];
+    // A piece of a small update ends with its chunk, so a gateway that resumes asks a relay for the same pieces.
     if (piece_.empty()) {
-      PH_ASSIGN(piece_, fetch_(offset_));
+      PH_ASSIGN(piece_, fetch_(range.offset, small_ ? std::min(into.size(), fleet::kUpdatePiece) : 0));
+      piece_.resize(std::min<uint64_t>(piece_.size(), range.bytes));
     }
     const size_t size = piece_.copy(into.data(), into.size());
-    skip(size);
+    piece_.erase(0, size);
+    range = {range.offset + size, range.bytes - size};
+    if (range.bytes == 0) ++next_;
     return size;
   }
-  void skip(uint64_t bytes) {
-    piece_.erase(0, bytes);
-    offset_ += bytes;
-  }
-  /// Refuses the read that would reach this offset.
-  void hold_back(uint64_t end) { held_end_ = end; }
 
  private:
   const FetchPiece& fetch_;
-  std::string piece_;  // begins at offset_
-  uint64_t offset_ = 0;
-  uint64_t held_end_ = UINT64_MAX;
+  std::vector<update::Range> ranges_;
+  bool small_;
+  size_t next_ = 0;
+  std::string piece_;  // the beginning of ranges_[next_]
 };
 
 std::unexpected<Error> install_failure(const Error& error) {
@@ -46,23 +51,33 @@ std::unexpected<Error> install_failure(const Error& error) {
                                                       : fail(fleet::kBadPlan, error.to_string());
 }
 
-Result<std::string> install_planned(const update::Machine& machine, const fleet::PlanUpdate& planned,
-                                    const FetchPiece& fetch, bool whole) {
-  PieceReader reader(fetch);
-  const auto header = update::read_header(std::ref(reader));
-  if (!header && header.error().code == kNoManager) return std::unexpected(header.error());
-  if (!header || update::sha256(header->bytes) != planned.digest)
-    return fail(update::install_errors::damaged, "the manager has sent another update than the plan names");
-  const auto place = update::plan_update(machine, *header, {});
-  if (!place) return install_failure(place.error());
-  const update::Manifest& manifest = header->manifest;
-  if (!whole && place->resume_bytes == manifest.payload_bytes()) return manifest.root_hash;
-  if (!whole) reader.hold_back(header->bytes.size() + manifest.payload_bytes());
-  reader.skip(place->resume_bytes);
-  const auto installed =
-      update::install_update(machine, *header, {}, place->resume_bytes, std::ref(reader), [](std::string_view) {});
-  if (!installed && installed.error().code != kHeldBack) return install_failure(installed.error());
-  return manifest.root_hash;
+/// Continues the installation with the blocks of `base`. Unless `completes`, it ends before the last chunk.
+Result<> install_from(const update::Base& base, const update::Machine& machine, const update::UpdateHeader& header,
+                      const FetchPiece& fetch, bool completes) {
+  PH_ASSIGN(const update::Plan place, update::plan_update(machine, header, {}));
+  uint64_t left = header.manifest.payload_bytes() - place.resume_bytes;
+  if (!completes && left == 0) return {};
+  update::Copies copies = update::find_copies(header.manifest, base, place.resume_bytes);
+  const PieceReader missing(fetch, update::missing_ranges(header, copies, place.resume_bytes), !copies.empty());
+  const update::ReadBytes payload = update::assemble(std::move(copies), base, place.resume_bytes, missing);
+  const auto read = [&](std::span<char> into) -> Result<size_t> {
+    if (!completes && into.size() >= left) return fail(kHeldBack);
+    PH_ASSIGN(const size_t size, payload(into));
+    left -= size;
+    return size;
+  };
+  const auto installed = update::install_update(machine, header, {}, place.resume_bytes, read, [](std::string_view) {});
+  return installed || installed.error().code == kHeldBack ? Result<>() : installed;
+}
+
+Result<> install_planned(const update::Machine& machine, const update::UpdateHeader& header, const FetchPiece& fetch,
+                         bool completes) {
+  Result<> installed = install_from(update::running_base(machine), machine, header, fetch, completes);
+  if (!installed && installed.error().code == update::install_errors::damaged) {
+    log_warn("update_continues_whole", {{"error", installed.error().detail}});
+    installed = install_from({}, machine, header, fetch, completes);
+  }
+  return installed ? installed : install_failure(installed.error());
 }
 
 }  // namespace
@@ -85,14 +100,27 @@ Result<std::optional<fleet::PlanUpdate>> next_update(const fleet::Plan& plan, co
   return best;
 }
 
-Result<std::string> stage_update(const update::Machine& machine, const fleet::PlanUpdate& planned,
-                                 const FetchPiece& fetch) {
-  return install_planned(machine, planned, fetch, false);
+Result<> UpdateDownload::load_header(const fleet::PlanUpdate& planned, const FetchPiece& fetch) {
+  if (!header_.bytes.empty() && update::sha256(header_.bytes) == planned.digest) return {};
+  auto header = update::read_header(PieceReader(fetch, {{0, UINT64_MAX}}, false));
+  if (!header && header.error().code == kNoManager) return std::unexpected(header.error());
+  if (!header || update::sha256(header->bytes) != planned.digest)
+    return fail(update::install_errors::damaged, "the manager has sent another update than the plan names");
+  header_ = std::move(*header);
+  return {};
 }
 
-Result<> activate_update(const update::Machine& machine, const fleet::PlanUpdate& planned, const FetchPiece& fetch) {
-  PH_TRY(install_planned(machine, planned, fetch, true));
-  return {};
+Result<std::string> UpdateDownload::stage(const update::Machine& machine, const fleet::PlanUpdate& planned,
+                                          const FetchPiece& fetch) {
+  PH_TRY(load_header(planned, fetch));
+  PH_TRY(install_planned(machine, header_, fetch, false));
+  return header_.manifest.root_hash;
+}
+
+Result<> UpdateDownload::activate(const update::Machine& machine, const fleet::PlanUpdate& planned,
+                                  const FetchPiece& fetch) {
+  PH_TRY(load_header(planned, fetch));
+  return install_planned(machine, header_, fetch, true);
 }
 
 }  // namespace ph::host

@@ -103,7 +103,8 @@ void Desk::send_secrets(const Plan& plan, const link::OnAnswer& done) const {
 void Desk::send_update_piece(const PieceRequest& piece, const link::OnAnswer& done) const {
   // NOLINTNEXTLINE(clang-analyzer-cplusplus.NewDeleteLeaks): the closure owns its copy of `done`, and frees it.
   parts_.jobs.run(
-      "updates", [files = parts_.update_files(), piece] { return files.read(piece.digest, piece.offset); },
+      "updates",
+      [files = parts_.update_files(), piece] { return files.read(piece.digest, piece.offset, piece.update_bytes()); },
       [done](Result<std::string> bytes) {
         if (bytes) return done(link::Answer::of(std::move(*bytes)));
         const bool missing = bytes.error().code == port::file_errors::not_found;

@@ -76,7 +76,8 @@ void MemberRequests::release_paced() {
       return rate_timer_->start(wait, [this] { release_paced(); });
     auto [ask, done] = std::move(paced_.front());
     paced_.pop_front();
-    rate_.take(kUpdatePiece, rate.value_or(0), loop_.now());
+    const uint64_t bytes = peer::unpack<PieceRequest>(ask.body).value_or(PieceRequest{}).update_bytes();
+    rate_.take(bytes, rate.value_or(0), loop_.now());
     rate == 0 ? done(link::Answer::unavailable("upstream.rate is \"off\" now"))
               : host_.ask(std::move(ask), Way::link, std::move(done));
   }

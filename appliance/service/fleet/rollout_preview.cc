@@ -9,6 +9,7 @@
 #include "core/fleet/summary.h"
 #include "service/admin/columns.h"
 #include "service/fleet/course_rows.h"
+#include "service/fleet/download_preview.h"
 #include "service/fleet/plan_effects.h"
 #include "service/fleet/rollout_changes.h"
 #include "service/fleet/rollout_diff.h"
@@ -22,6 +23,7 @@ constexpr size_t kWarningsMax = 1000;  // of a group
 struct GroupPreview {
   std::string group;
   boost::json::array changes;
+  boost::json::array downloads;
   std::vector<std::string> warnings;
   std::string refusal;
   std::string lost_name;
@@ -31,6 +33,7 @@ struct GroupPreview {
 constexpr admin::Column<GroupPreview> kGroupPreviewColumns[] = {
     {"group", "string", "", PH_VALUE(row.group)},
     {"changes", "array", "From the desired state of its gateways.", PH_VALUE(row.changes), change_fields},
+    {"downloads", "array", "Of its updates.", PH_VALUE(row.downloads), download_fields},
     {"unchanged", "boolean", "Whether the rollout of the group has these plans already.", PH_VALUE(row.unchanged)},
     {"warnings", "string[]", "About plans that will fail, remove credentials, or send topics without a grant.",
      PH_VALUE(row.warnings)},
@@ -60,7 +63,8 @@ std::string lacked_settings(const std::string& version, const std::vector<Needed
 GroupPreview preview_group(const RolloutApi& api, const GroupBundle& group, const Base& base) {
   const table::TableStore& tables = api.tables;
   if (is_signed_again(tables, group)) return {.group = group.group, .unchanged = true};
-  GroupPreview out{.group = group.group, .changes = changes_json(tables, group)};
+  GroupPreview out{
+      .group = group.group, .changes = changes_json(tables, group), .downloads = downloads_json(api.registry, group)};
   PlanEffects effects(tables, group.documents);
   std::map<std::string, std::vector<std::string>> gateways;  // by the beginning of their warning
   for (const std::string& bytes : group.plans) {

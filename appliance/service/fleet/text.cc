@@ -255,6 +255,14 @@ Result<std::string> preview_text(std::string_view document) {
   for_each_object(preview, "groups", [&](const Object& group) {
     const std::string changes = change_lines(group);
     out += "group " + printable(text_field(group, "group")) + (changes.empty() ? ": no change\n" : ": " + changes);
+    for_each_object(group, "downloads", [&](const Object& row) {
+      out += fmt::format("download from {} to {} ({}): {}{:.1f} MB for each of {}\n",
+                         is_known(row, "from") ? printable(text_field(row, "from")) : "an unknown version",
+                         printable(text_field(row, "to")), printable(text_field(row, "architecture")),
+                         flag_field(row, "exact") ? "" : "at most ",
+                         static_cast<double>(number_field(row, "size_bytes")) / 1e6,
+                         counted(number_field(row, "gateways"), "gateway"));
+    });
   });
   return out;
 }

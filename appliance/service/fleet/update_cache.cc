@@ -7,14 +7,18 @@ namespace {
 
 struct Cached {
   std::string piece;            // empty: the copy ends before it
-  std::optional<uint64_t> end;  // of the copy; nullopt: it cannot grow
+  std::optional<uint64_t> end;  // the offset to fetch and keep; nullopt: the copy cannot grow
 };
 
-Cached find_cached(const UpdateFiles& files, const PieceRequest& piece) {
+Cached find_cached(const UpdateFiles& files, PieceLog& pieces, const PieceRequest& piece) {
   const std::string name = UpdateFiles::partial(piece.digest);
-  if (piece.damaged) files.remove(name);
+  if (piece.damaged) {
+    files.remove(name);
+    pieces.drop(files, piece.digest);
+  }
   const uint64_t end = files.size(name);
-  if (piece.offset < end) return {.piece = files.read(name, piece.offset).value_or("")};
+  if (piece.offset < end) return {.piece = files.read(name, piece.offset, piece.update_bytes()).value_or("")};
+  if (piece.bytes > 0) return {pieces.find(files, piece), piece.offset};
   return files.make_room(name, kUpdatePiece) ? Cached{.end = end} : Cached{};
 }
 
@@ -28,7 +32,10 @@ void UpdateCache::serve(link::Ask ask, link::OnAnswer done) {
 
 void UpdateCache::look_up(const Waiter& waiter) {
   jobs_.run(
-      "updates", [files = files_(), piece = waiter.piece]() -> Result<Cached> { return find_cached(files, piece); },
+      "updates",
+      [files = files_(), pieces = pieces_, piece = waiter.piece]() -> Result<Cached> {
+        return find_cached(files, *pieces, piece);
+      },
       [this, waiter](Result<Cached> found) {
         if (found && !found->piece.empty()) return waiter.done(link::Answer::of(std::move(found->piece)));
         if (!found || waiting_ >= kWaitingMax) return waiter.done(link::Answer::unavailable("the relay is busy"));
@@ -37,18 +44,19 @@ void UpdateCache::look_up(const Waiter& waiter) {
 }
 
 void UpdateCache::fetch(Waiter waiter, uint64_t offset, bool keep) {
-  const Position position(waiter.piece.digest, offset);
+  const PieceRequest piece{waiter.piece.digest, offset, std::exchange(waiter.piece.damaged, false), waiter.piece.bytes};
+  const Position position(piece.digest, offset, piece.bytes);
   link::Ask ask = waiter.ask;
-  ask.body = peer::pack(PieceRequest{position.first, offset, std::exchange(waiter.piece.damaged, false)});
+  ask.body = peer::pack(piece);
   ++waiting_;
   fetching_[position].push_back(std::move(waiter));
   if (fetching_[position].size() > 1) return;
-  forward_(std::move(ask), [this, position, keep](const link::Answer& answer) {
+  forward_(std::move(ask), [this, piece, position, keep](const link::Answer& answer) {
     if (!keep || !answer.ok() || answer.body.empty()) return deliver(position, answer, false);
     jobs_.run(
         "updates",
-        [files = files_(), position, bytes = answer.body] {
-          return files.append(position.first, position.second, bytes);
+        [files = files_(), pieces = pieces_, piece, bytes = answer.body] {
+          return piece.bytes > 0 ? pieces->keep(files, piece, bytes) : files.append(piece.digest, piece.offset, bytes);
         },
         [this, position, answer](const Result<>& kept) { deliver(position, answer, kept.has_value()); });
   });
@@ -58,7 +66,7 @@ void UpdateCache::deliver(const Position& position, const link::Answer& answer, 
   const std::vector<Waiter> waiters = std::move(fetching_.extract(position).mapped());
   waiting_ -= waiters.size();
   for (const Waiter& waiter : waiters) {
-    if (!answer.ok() || answer.body.empty() || waiter.piece.offset == position.second)
+    if (!answer.ok() || answer.body.empty() || waiter.piece.offset == std::get<1>(position))
       waiter.done(answer);
     else if (kept)
       look_up(waiter);  // its gateway has resumed behind the end of the copy

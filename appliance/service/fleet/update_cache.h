@@ -1,15 +1,18 @@
 // UpdateCache: serves the pieces of updates at a relay, so that an update crosses the way to the manager once. The copy
-// of a file grows only at its end, and gateways that need the same piece share one request. Without room on the disk,
-// pieces pass without a copy. Event plane's loop.
+// of a file grows only at its end, and the pieces of small updates go to a PieceLog. Gateways that need the same piece
+// share one request. Without room on the disk, pieces pass without a copy. Event plane's loop.
 #pragma once
 
 #include <functional>
 #include <map>
+#include <memory>
 #include <string>
+#include <tuple>
 #include <vector>
 
 #include "core/fleet/messages.h"
 #include "service/fleet/jobs.h"
+#include "service/fleet/piece_log.h"
 #include "service/fleet/update_files.h"
 
 namespace ph::fleet {
@@ -30,7 +33,7 @@ class UpdateCache {
     PieceRequest piece;
     link::OnAnswer done;
   };
-  using Position = std::pair<std::string, uint64_t>;  // digest and offset
+  using Position = std::tuple<std::string, uint64_t, uint64_t>;  // digest, offset and bytes of a PieceRequest
 
   void look_up(const Waiter& waiter);
   void fetch(Waiter waiter, uint64_t offset, bool keep);
@@ -39,6 +42,7 @@ class UpdateCache {
   const Jobs jobs_;
   const std::function<UpdateFiles()> files_;
   const Forward forward_;
+  const std::shared_ptr<PieceLog> pieces_ = std::make_shared<PieceLog>();  // only for jobs
   std::map<Position, std::vector<Waiter>> fetching_;
   size_t waiting_ = 0;
 };

@@ -2,7 +2,6 @@
 
 #include <map>
 
-#include "core/fleet/messages.h"
 #include "port/read_range.h"
 
 namespace ph::fleet {
@@ -18,9 +17,9 @@ uint64_t UpdateFiles::size(const std::string& name) const {
   return found && *found ? (*found)->size : 0;
 }
 
-Result<std::string> UpdateFiles::read(const std::string& name, uint64_t offset) const {
+Result<std::string> UpdateFiles::read(const std::string& name, uint64_t offset, uint64_t bytes) const {
   PH_ASSIGN(const auto file, files.open(directory + "/" + name, port::OpenMode::read));
-  return port::read_range(*file, offset, kUpdatePiece);
+  return port::read_range(*file, offset, bytes);
 }
 
 Result<> UpdateFiles::make_room(const std::string& name, uint64_t bytes) const {

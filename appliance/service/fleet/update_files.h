@@ -26,8 +26,8 @@ struct UpdateFiles {
 
   /// Returns 0 for a missing file.
   uint64_t size(const std::string& name) const;
-  /// Returns at most one piece. Errors: file.*
-  Result<std::string> read(const std::string& name, uint64_t offset) const;
+  /// Returns at most `bytes`. Errors: file.*
+  Result<std::string> read(const std::string& name, uint64_t offset, uint64_t bytes) const;
   /// Evicts the oldest files until `bytes` more fit beside `name`. Errors: file.no_space, file.*
   Result<> make_room(const std::string& name, uint64_t bytes) const;
   /// Writes to a partial file, which must have `offset` bytes; 0 begins it again.
