@@ -26,6 +26,7 @@ import release  # noqa: E402
 import roots  # noqa: E402
 from machine import SERVERS  # noqa: E402
 
+NEWS = 8_000_000  # bytes of each update that no other version has
 SALES = """
 [[listener]]
 name = "mqtt"
@@ -51,6 +52,7 @@ def build_update(folder, version, service=""):
     unit = folder / "extra/usr/lib/systemd/system/posthouse.service.d/test.conf"
     unit.parent.mkdir(parents=True)
     unit.write_text(f"[Service]\n{service}\n")
+    (folder / "extra/usr/lib/news").write_bytes(random.Random(version).randbytes(NEWS))
     with roots.locked("x86-64"):
         built = program.build("x86-64", build.version())
     subprocess.run([sys.executable, TREE / "tools/image", "build", "--version", version, "--output", folder, "--extra",
@@ -104,7 +106,9 @@ class Shops(managed.Fleet):
             f'confirm = "{confirm}"\nupdates = {json.dumps(list(map(str, updates)))}\n')
         for update in updates:
             must(self.manager, "fleet", "upload", update)
+        (preview,) = must(self.manager, "fleet", "apply", "--dry-run", text=self.sign("--dry-run").stdout)["groups"]
         self.apply()
+        return preview
 
     def sell(self, *names):
         for machine in map(self.machines.get, names or self.machines):
@@ -159,17 +163,21 @@ def test_a_wrong_address_reverts_on_the_first_and_stops_the_rollout(shops):
 
 
 def test_an_update_continues_after_a_power_cut(shops, updates):
-    machine, size = shops.machines[shops.relayed], updates[0].stat().st_size
-    before = shops.relay.status()["fleet"]["requests_ok"]
-    shops.plan({shops.relayed: shops.addresses[shops.relayed]}, updates[:1])
+    machine, running = shops.machines[shops.relayed], updates[0].with_name("running.update")
+    running.unlink(missing_ok=True)
+    running.symlink_to(pathlib.Path(os.environ["PH_IMAGE"]).resolve().with_suffix(".update"))
+    (download,) = shops.plan({shops.relayed: shops.addresses[shops.relayed]}, updates[:1])["downloads"]
+    size = download["size_bytes"]
+    assert download["exact"] and NEWS < size < 12e6
     shops.sell()
     wait_until(lambda: shops.relay.status()["fleet"]["update_bytes"] > size // 2, 600, lambda: str(shops.places()), step=0.5)
     machine.power_cut()
     machine.start()
     shops.wait_phases("done", seconds=1200)
     assert shops.starts_of(updates[0]) == 1
-    relayed = shops.relay.status()["fleet"]  # once
-    assert relayed["update_bytes"] == size and (relayed["requests_ok"] - before) * 48 * 1024 < 1.3 * size
+    relayed = shops.relay.status()["fleet"]["update_bytes"]  # once
+    print(f"\n{size} bytes stated, {relayed} bytes through the relay")
+    assert abs(relayed - size) < 100_000  # the last piece of the header has the beginning of the chunks
     shops.sell()
     shops.check_sales()
 

@@ -77,9 +77,10 @@ def updates(tmp_path_factory):
         other.unlink()
     (folder / "older.update").symlink_to(image.with_suffix(".update"))
     content = bytearray(good.read_bytes())
-    content[len(content) // 4] ^= 1
+    superblock = SIGNATURE.stop + int.from_bytes(content[12:16], "little") + 1024  # the running version cannot supply it
+    content[superblock] ^= 1
     (folder / "damaged.update").write_bytes(content)
-    content[len(content) // 4] ^= 1
+    content[superblock] ^= 1
     content[SIGNATURE] = foreign_signature(folder, bytes(content))
     (folder / "foreign.update").write_bytes(content)
     return folder

@@ -4,14 +4,15 @@ import http.server
 import os
 import pathlib
 import re
-import shutil
 import subprocess
 
 from administrator import LIMIT
 
 
 class Server(http.server.BaseHTTPRequestHandler):
-    """Offers the files of a folder, also from a position in the middle."""
+    """Offers the files of a folder, also ranges of them."""
+
+    protocol_version = "HTTP/1.1"
 
     def __init__(self, folder, *arguments):
         self.folder = folder
@@ -19,14 +20,15 @@ class Server(http.server.BaseHTTPRequestHandler):
 
     def do_GET(self):
         with open(self.folder / pathlib.Path(self.path).name, "rb") as file, contextlib.suppress(ConnectionError):
-            position = int(self.headers.get("Range", "bytes=0-").removeprefix("bytes=").removesuffix("-"))
             size = file.seek(0, os.SEEK_END)
-            self.send_response(206 if position else 200)
-            self.send_header("Content-Length", str(size - position))
-            self.send_header("Content-Range", f"bytes {position}-{size - 1}/{size}")
+            first, last = self.headers.get("Range", "bytes=0-").removeprefix("bytes=").split("-")
+            begin, end = int(first), min(int(last or size) + 1, size)
+            self.send_response(206 if "Range" in self.headers else 200)
+            self.send_header("Content-Length", str(end - begin))
+            self.send_header("Content-Range", f"bytes {begin}-{end - 1}/{size}")
             self.end_headers()
-            file.seek(position)
-            shutil.copyfileobj(file, self.wfile, 1 << 20)
+            for position in range(file.seek(begin), end, 1 << 20):
+                self.wfile.write(file.read(min(1 << 20, end - position)))
 
     def log_message(self, *_):
         pass
