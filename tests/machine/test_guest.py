@@ -78,6 +78,14 @@ def test_an_abandoned_freeze_ends_before_the_watchdog_fires(machine):
     test_a_backup_freezes_and_thaws_the_data(machine)
 
 
+def test_the_data_grow_with_the_disk_without_a_reboot(machine):
+    size, node = machine.data_bytes(), started(machine, "posthouse")
+    machine.monitor("block_resize disk 6G")
+    until(machine, lambda: machine.data_bytes() - size > 1.9 * (1 << 30), "a larger file system")
+    assert "No errors detected" in machine.run("sfdisk --verify /dev/vda")
+    assert started(machine, "posthouse") == node
+
+
 def test_the_agent_shuts_the_machine_down(machine):
     call(machine, "guest-shutdown")
     assert machine.process.wait(LIMIT) == 0
