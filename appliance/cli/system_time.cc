@@ -1,4 +1,6 @@
-// `posthouse system set-time`, for an appliance without a time server.
+// `posthouse system set-time` and `follow-clock`, for an appliance without a time server.
+#include <fmt/core.h>
+
 #include <CLI/CLI.hpp>
 #include <map>
 #include <memory>
@@ -51,6 +53,15 @@ host::HelperAnswer set_time(const host::HelperRequest& request, const host::Prog
           {}};
 }
 
+int follow_clock() {
+  if (!io::is_appliance())
+    return report_error(kFailed, {"system.no_appliance", "this machine does not run the appliance image"});
+  const auto step = host::follow_hardware_clock();
+  if (!step) return report_error(kFailed, step.error());
+  if (step->count() > 0) fmt::print("The clock was {} s behind the hardware clock, and follows it.\n", step->count());
+  return kDone;
+}
+
 }  // namespace
 
 void add_time_action(host::HelperActions& actions) {
@@ -62,6 +73,9 @@ void add_time_verb(CLI::App& system, int& code) {
   CLI::App* verb = system.add_subcommand("set-time", "set the clock; a time server that answers overrides it");
   verb->add_option("TIME", *time, "date, time and zone, as `date -Iseconds` prints them")->required();
   verb->callback([time, &code] { code = perform("set-time", {{"time", *time}}, -1, false); });
+  system.add_subcommand("follow-clock", "step the clock forward to the hardware clock, unless a time server sets it")
+      ->group("")
+      ->callback([&code] { code = follow_clock(); });
 }
 
 }  // namespace ph::cli

@@ -2,6 +2,7 @@
 import json
 import socket
 import subprocess
+import time
 
 import pytest
 from administrator import LIMIT
@@ -84,6 +85,15 @@ def test_the_data_grow_with_the_disk_without_a_reboot(machine):
     until(machine, lambda: machine.data_bytes() - size > 1.9 * (1 << 30), "a larger file system")
     assert "No errors detected" in machine.run("sfdisk --verify /dev/vda")
     assert started(machine, "posthouse") == node
+
+
+def test_the_clock_catches_up_after_a_pause(machine):
+    machine.monitor("stop")
+    time.sleep(20)
+    machine.monitor("cont")
+    until(machine, lambda: abs(int(machine.run("date +%s")) - time.time()) < 5, "the right time")
+    until(machine, lambda: "behind the hardware clock" in machine.run("journalctl --unit posthouse-follow-clock"), "the log")
+    assert machine.run("systemctl --failed --no-legend --plain") == ""
 
 
 def test_the_agent_shuts_the_machine_down(machine):

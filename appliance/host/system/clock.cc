@@ -26,6 +26,7 @@ namespace {
 using ClockTime = std::chrono::seconds;
 
 constexpr size_t kClockFileMax = 64;
+constexpr size_t kSysfsFileMax = 64UL * 1024;  // such a file has the size of a page
 constexpr const char* kEarliestMark = "\nearliest\n";
 constexpr const char* kEarliestBoot = "/run/posthouse-system/earliest-boot";
 constexpr const char* kClockWasSet = "/run/posthouse-system/clock-set";
@@ -120,6 +121,22 @@ Result<> set_clock(const std::string& file, ClockTime time) {
   PH_TRY(replace_file(kClockWasSet, "", {0644, 0, 0}));
   PH_TRY(write_time(file, time));
   return hardware;
+}
+
+std::optional<ClockTime> time_after_pause(ClockTime hardware, const ClockReading& clock) {
+  // Both readings are whole seconds, so equal clocks can differ by one.
+  if (clock.synchronized || hardware <= clock.now + 1s) return std::nullopt;
+  return hardware;
+}
+
+Result<ClockTime> follow_hardware_clock() {
+  PH_ASSIGN(const auto text, read_if_present("/sys/class/rtc/rtc0/since_epoch", kSysfsFileMax));
+  const auto hardware = time_in(text.value_or(""));
+  const ClockReading clock = read_clock();
+  const auto time = hardware ? time_after_pause(*hardware, clock) : std::nullopt;
+  if (!time) return ClockTime::zero();
+  PH_TRY(set_system_clock(*time));
+  return *time - clock.now;
 }
 
 bool clock_was_set() {

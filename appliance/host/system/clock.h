@@ -6,6 +6,7 @@
 #pragma once
 
 #include <chrono>
+#include <optional>
 #include <string>
 #include <string_view>
 
@@ -38,6 +39,13 @@ Result<> save_clock(const std::string& file);
 
 /// Sets the system's clock, the saved time and the hardware clock. Refuses a time before the build of the image.
 Result<> set_clock(const std::string& file, std::chrono::seconds time);
+
+/// Returns the time to which a virtual machine steps its clock, which stands still during a pause. A time server has
+/// the last word, because some hypervisors keep the hardware clock in local time. Pure.
+std::optional<std::chrono::seconds> time_after_pause(std::chrono::seconds hardware, const ClockReading& clock);
+
+/// Sets the clock to time_after_pause(). Returns the length of the step; zero without a hardware clock.
+Result<std::chrono::seconds> follow_hardware_clock();
 
 /// Returns whether an administrator has set the clock since the boot.
 bool clock_was_set();

@@ -32,5 +32,12 @@ TEST(Clock, uses_the_time_of_an_older_release_only_without_a_battery_and_near_th
     EXPECT_EQ(earliest_time(text, no_battery), kBuilt) << text;
 }
 
+TEST(Clock, follows_the_hardware_clock_only_forward_and_without_a_time_server) {
+  EXPECT_EQ(time_after_pause(kToday + 328s, {.now = kToday}), kToday + 328s);
+  EXPECT_FALSE(time_after_pause(kToday + 1s, {.now = kToday}));
+  EXPECT_FALSE(time_after_pause(kToday - 1h, {.now = kToday}));
+  EXPECT_FALSE(time_after_pause(kToday + 1h, {.now = kToday, .synchronized = true}));
+}
+
 }  // namespace
 }  // namespace ph::host
