@@ -23,6 +23,7 @@
 #include "host/process_one.h"
 #include "host/revisions/found_config.h"
 #include "host/revisions/running_node.h"
+#include "host/system/data_disk.h"
 #include "io/api_socket.h"
 #include "io/cluster_keys_file.h"
 #include "io/config_file.h"
@@ -111,13 +112,32 @@ std::optional<settings::Settings> load_settings(const std::string& given) {
 
 namespace {
 
+/// Reports an absent data disk until the process is stopped. The configuration is only a spare copy then, so the
+/// service that mounts the disk restarts the node.
+Result<> wait_for_data_disk(settings::Settings settings, Error why, Supervisor& supervisor) {
+  settings.api.socket = io::api_socket_to_serve(settings);
+  log_configure(settings.log.level, host::journald_reads_stderr());
+  WaitingStart waiting(settings);
+  PH_TRY(waiting.listen());
+  supervisor.started();
+  while (waiting.wait(why))
+    if (const auto mounted = host::check_data_disk(); !mounted) why = mounted.error();
+  return {};
+}
+
 /// Runs one incarnation of the node, and returns the exit code for its end.
 int run_node(const std::string& config, Supervisor& supervisor) {
   const auto failed = [&supervisor](int code, const Error& error) {
     supervisor.failed(error);
     return report_error(code, error);
   };
+  const Result<> mounted = host::check_data_disk();  // first, because the configuration lies on that disk
   auto text = io::read_config_text(config);
+  if (!mounted) {
+    const auto spare = settings::parse(text.value_or(""), io::host_name()).settings;
+    const auto waited = wait_for_data_disk(spare.value_or(settings::Settings{}), mounted.error(), supervisor);
+    return waited ? kDone : failed(kFailed, waited.error());
+  }
   if (!text) return failed(kInvalid, text.error());
   settings::Outcome outcome = io::parse_config(*text);
   // A named file can change while nobody is there, as a renewed key does. So it stops only a first start, and later

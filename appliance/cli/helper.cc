@@ -9,6 +9,7 @@
 #include "cli/backup.h"
 #include "cli/cli.h"
 #include "cli/config.h"
+#include "cli/data_disk.h"
 #include "cli/image.h"
 #include "cli/install.h"
 #include "cli/node.h"
@@ -32,7 +33,9 @@ host::HelperActions helper_actions() {
   add_maintenance_actions(actions);
   add_spool_action(actions);
   add_install_action(actions);
+  add_data_disk_actions(actions);
   refuse_changes_after_install(actions);
+  refuse_changes_without_data_disk(actions);
   return actions;
 }
 

@@ -9,6 +9,7 @@
 #include "host/revisions/revert_timer.h"
 #include "host/revisions/revision_log.h"
 #include "host/revisions/stored_credentials.h"
+#include "host/system/data_disk.h"
 #include "host/system/node_units.h"
 #include "host/update/actions.h"
 #include "host/update/bootable_disk.h"
@@ -29,6 +30,9 @@ std::vector<std::string> paths_of_settings() {
 }
 
 host::HelperAnswer install_on_disk(const host::HelperRequest& request, const host::Progress& progress) {
+  if (host::has_data_disk())
+    return update::answer_of({"update.has_data_disk",
+                              "the data are on a data disk; write the image to the new system disk, which adopts it"});
   const auto open = update::open_machine();
   if (!open) return update::answer_of(open.error());
   const auto disk = update::find_disk(request.text("disk"));
@@ -37,14 +41,9 @@ host::HelperAnswer install_on_disk(const host::HelperRequest& request, const hos
   auto revisions = host::RevisionLog::open(host::revisions_of(kServiceConfiguration), 2s);
   if (!revisions) return update::answer_of(revisions.error());
   bool stopped = false;
-  const auto stop = [&]() -> Result<> {
-    // The disk gets the configuration in use, which its first start must not take back.
-    if (const auto pending = revisions->pending()) {
-      PH_TRY(host::keep_revision(*revisions, pending->revision));
-      progress("revision " + std::to_string(pending->revision) + " is confirmed");
-    }
+  const auto stop = [&] {
     stopped = true;
-    return host::begin_move();
+    return stop_for_copy(*revisions, progress);
   };
   const auto copied = update::copy_system(open->machine, *disk,
                                           {request.flag("overwrite"), {"/var", paths_of_settings()}, stop}, progress);
@@ -66,6 +65,14 @@ host::HelperAnswer install_on_disk(const host::HelperRequest& request, const hos
 }
 
 }  // namespace
+
+Result<> stop_for_copy(host::RevisionLog& revisions, const host::Progress& progress) {
+  if (const auto pending = revisions.pending()) {
+    PH_TRY(host::keep_revision(revisions, pending->revision));
+    progress("revision " + std::to_string(pending->revision) + " is confirmed");
+  }
+  return host::begin_move();
+}
 
 void add_install_action(host::HelperActions& actions) {
   actions.add("image-install", 0, install_on_disk);

@@ -13,6 +13,7 @@
 #include "base/log.h"
 #include "cli/cli.h"
 #include "cli/config.h"
+#include "cli/data_disk.h"
 #include "cli/helper.h"
 #include "cli/ssh.h"
 #include "cli/system_keys.h"
@@ -24,6 +25,7 @@
 #include "host/revisions/rollback_target.h"
 #include "host/system/clock.h"
 #include "host/system/console.h"
+#include "host/system/data_disk.h"
 #include "host/system/first_boot.h"
 #include "host/system/machine.h"
 #include "host/system/places.h"
@@ -101,11 +103,16 @@ Result<bool> replace_data_partition() {
 
 /// Stores the request in one write, so that a power cut leaves a complete reset or none.
 Result<> store_reset(host::Reset what) {
-  if (what == host::Reset::all) {
-    PH_ASSIGN(const bool replaced, replace_data_partition());
-    if (replaced) return {};
+  if (what != host::Reset::all) {
+    PH_TRY(host::check_data_disk());
+    return host::request_reset("", what);
   }
-  return host::request_reset("", what);
+  PH_TRY(host::retire_data_disk());  // has no effect without the request
+  const auto replaced = replace_data_partition();
+  Result<> stored =
+      replaced ? (*replaced ? Result<>() : host::request_reset("", what)) : Result<>(std::unexpected(replaced.error()));
+  if (!stored && host::has_data_disk()) (void)host::attach_data_disk();
+  return stored;
 }
 
 host::HelperAnswer forget_recovery_key(const host::HelperRequest&) {
@@ -286,7 +293,10 @@ int reset_machine(const SystemOptions& o) {
     return report_error(kFailed, {"system.store_damaged",
                                   "nothing was changed: users, rules and bans cannot be read from the damaged store; " +
                                       std::string(host::kUnreadableStoreRemedy)});
-  const bool loses = describe_reset(*what, status);
+  const Result<> mounted = host::check_data_disk();
+  if (!mounted && *what != host::Reset::all) return report_error(kFailed, mounted.error());
+  if (!mounted) fmt::print("The machine gives up its data disk, and does not erase it: {}.\n", mounted.error().detail);
+  const bool loses = describe_reset(*what, mounted ? status : "");
   // A machine that needs a reset may be unable to tell. The error is printed, and the administrator decides.
   if (*what == host::Reset::all) perform("reset-keys", {}, -1, false);
   std::fflush(stdout);  // the restart can end the connection
@@ -308,6 +318,7 @@ void add_machine_verbs(CLI::App& app, const SharedSystemOptions& o, int& code) {
   show->add_option("-c,--config", o->config, "configuration file, - for standard input")->capture_default_str();
   show->callback([o, &code] { code = show_machine(*o); });
   add_key_verbs(*system, code);
+  add_data_disk_verbs(*system, code);
   for (const char* name : {"reboot", "poweroff"})
     system->add_subcommand(name, std::string(name) == "reboot" ? "restart the machine" : "power the machine off")
         ->callback([name, &code] { code = perform("power", {{"what", name}}, -1, false); });

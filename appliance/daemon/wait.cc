@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "base/log.h"
+#include "host/system/data_disk.h"
 #include "io/level_store.h"
 #include "io/stopped_store.h"
 #include "io/tls/tls.h"
@@ -23,6 +24,7 @@ bool disk_fails(const Error& why) {
 
 admin::Alarm alarm_of(const Error& why) {
   const std::string text = why.to_string();
+  if (why.code == host::kDataDiskMissing) return {"data_disk_missing", "data_dir", why.detail, {}};
   if (why.code == io::store_errors::damaged)
     return {"store_damaged", "data_dir", text + "; nothing is taken in or sent until the store is restored", {}};
   if (disk_fails(why)) return {"disk_failing", "data_dir", text + "; the start is tried again until it succeeds", {}};

@@ -1,5 +1,5 @@
-// A node that cannot start for now: its disk is full or fails to read, or its store is damaged. The process reports the
-// reason in the status document and in the log, and tries the start again, instead of ending.
+// A node that cannot start for now: its disk is absent, full or fails to read, or its store is damaged. The process
+// reports the reason in the status document and in the log, and tries the start again, instead of ending.
 #pragma once
 
 #include <memory>

@@ -10,6 +10,7 @@
 #include "host/helper/command.h"
 #include "host/helper/durable_file.h"
 #include "host/system/clock.h"
+#include "host/system/data_disk.h"
 #include "host/system/hypervisor.h"
 #include "host/system/instance.h"
 #include "host/system/machine.h"
@@ -133,6 +134,8 @@ ProvisioningReport first_boot(const ImportOptions& options) {
   }
   if (const auto fault = read_file(std::string(kEncryptionFault), kFaultMax))
     errors.push_back("the data partition is not encrypted: " + *fault);
+  // A reset or an import would miss the data. This service runs again when their disk is mounted.
+  if (!check_data_disk()) return {};
   const auto reset = perform_reset("", errors);
   note(reset);
   // Directories that a reset deleted get their owners and rights again. Other files of tmpfiles.d name directories that

@@ -14,6 +14,7 @@
 #include "host/helper/command.h"
 #include "host/helper/durable_file.h"
 #include "host/inventory/admin_keys.h"
+#include "host/system/data_disk.h"
 #include "host/system/firewall.h"
 #include "host/system/guest_network_files.h"
 #include "host/system/hypervisor.h"
@@ -260,6 +261,8 @@ Result<> apply_system(const std::string& configuration_file) {
   // A full disk must not fail the change that would free it.
   if (const auto kept = remember_cards("", system, local.card_facts, !applied && plan.fault.empty()); !kept)
     log_warn("cards_not_saved", {{"error", kept.error().to_string()}});
+  if (const auto kept = text && plan.fault.empty() ? share_settings_between_disks(*text) : Result<>(); !kept)
+    log_warn("spare_settings_not_saved", {{"error", kept.error().to_string()}});
   if (!steps.faults().empty()) {
     PH_TRY(replace_file(std::string(kApplyFault), steps.faults(), {0644, 0, 0}));
     return fail(system_errors::incomplete, steps.faults());

@@ -57,8 +57,7 @@ std::string configured_data_dir(const std::string& root) {
 std::string moved_notice() {
   std::error_code denied;
   if (!std::filesystem::exists(kMoving, denied)) return {};
-  if (!std::filesystem::exists(kMoved, denied))
-    return "`posthouse image install` copies this machine; a reboot ends that";
+  if (!std::filesystem::exists(kMoved, denied)) return "this machine is being copied to a disk; a reboot ends that";
   return "this machine has moved to another disk. Remove this medium and restart.\n"
          "To give up that disk: posthouse system restart-node --resume";
 }

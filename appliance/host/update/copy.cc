@@ -30,19 +30,6 @@ bool is_same_file(const std::string& a, const std::string& b) {
   return std::filesystem::equivalent(a, b, error);
 }
 
-/// Returns the kinds of data on a disk, without its partitions: "gpt", "ext4".
-Result<std::string> content_of(const std::string& disk) {
-  PH_ASSIGN(const std::string output, host::run_checked({"wipefs", "--noheadings", "--output", "TYPE", disk}));
-  std::string content;
-  std::string_view rest = output;
-  while (!rest.empty()) {
-    const std::string_view line = take_line(rest);
-    if (line.empty() || content.find(line) != std::string::npos) continue;
-    content += (content.empty() ? "" : ", ") + std::string(line);
-  }
-  return content;
-}
-
 /// Returns the partitions of the image: all but the one for data.
 std::vector<Partition> partitions_of_image(const PartitionTable& table) {
   std::vector<Partition> out = table.partitions;
@@ -81,6 +68,18 @@ Result<> copy_partition(const Region& from, const Region& to, uint64_t offset) {
 }
 
 }  // namespace
+
+Result<std::string> content_of(const std::string& disk) {
+  PH_ASSIGN(const std::string output, host::run_checked({"wipefs", "--noheadings", "--output", "TYPE", disk}));
+  std::string content;
+  std::string_view rest = output;
+  while (!rest.empty()) {
+    const std::string_view line = take_line(rest);
+    if (line.empty() || content.find(line) != std::string::npos) continue;
+    content += (content.empty() ? "" : ", ") + std::string(line);
+  }
+  return content;
+}
 
 Result<std::vector<DiskInfo>> list_disks(const Machine& machine) {
   std::vector<DiskInfo> out;

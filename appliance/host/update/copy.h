@@ -31,6 +31,9 @@ struct DiskInfo {
   std::string content;  // signatures on the disk, empty for an empty one
 };
 
+/// Returns the kinds of data on a disk, without its partitions: "gpt", "ext4".
+Result<std::string> content_of(const std::string& disk);
+
 /// Returns the disks of the machine that do not hold the running system.
 Result<std::vector<DiskInfo>> list_disks(const Machine& machine);
 

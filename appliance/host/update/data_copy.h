@@ -1,4 +1,5 @@
-// Copies the data partition of the running machine to a partition of another disk, for `image install`.
+// Copies the data partition of the running machine to a partition of another disk, for `image install` and
+// `system data-disk`.
 //
 // The copy has all files instead of a selection, so it has the identity, the settings and the waiting events. mke2fs
 // writes them into the new file system: the partition may be smaller than the original, and nothing is mounted. Files

@@ -21,6 +21,7 @@ namespace {
 
 constexpr std::string_view kLuksMagic("LUKS\xba\xbe", 6);
 constexpr std::string_view kVolume = "posthouse-data";
+constexpr std::string_view kTypedKey = "/run/posthouse-system/typed-key";
 constexpr Duration kTpmTimeout = 2min, kFormatTimeout = 10min, kTypingTimeout = 2min, kTableTimeout = 1min;
 
 /// The conditions under which the TPM unseals the key.
@@ -132,7 +133,7 @@ Result<> seal_again(const std::string& device, const std::string& key_file) {
 
 /// Unlocks the partition with the recovery key, and seals the key in the TPM that the machine has now.
 Result<> recover(const std::string& device) {
-  const std::string file = "/run/posthouse-system/typed-key";
+  const std::string file(kTypedKey);
   std::string question = "The TPM of this machine does not unlock the data partition.\r\nRecovery key: ";
   for (;;) {
     PH_ASSIGN(const std::string key, ask_recovery_key(question, kTypingTimeout));
@@ -169,6 +170,17 @@ Result<bool> is_encrypted(const Region& region) {
 Result<> destroy_keys(const Region& region) {
   PH_TRY(region.write(0, std::string(std::min(region.bytes(), kLuksHeaderBytes), '\0')));
   return region.sync();
+}
+
+Result<> seal_with_recovery_key(const std::string& device, std::string_view key) {
+  const std::string file(kTypedKey);
+  PH_TRY(host::replace_file(file, key, {0600, 0, 0}));
+  const auto fits = host::run_checked(
+      {"cryptsetup", "open", "--test-passphrase", "--disable-external-tokens", "--key-file", file, device},
+      {.timeout = kTpmTimeout});
+  Result<> sealed = fits ? seal_again(device, file) : fail(data_errors::locked, fits.error().detail);
+  PH_TRY(host::remove_file(file));
+  return sealed;
 }
 
 Result<> erase_at_next_start(const std::string& disk) {

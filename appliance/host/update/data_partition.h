@@ -38,6 +38,9 @@ struct DataOptions {
 /// a new partition, the partition is not encrypted, and the reason is returned; otherwise the text is empty.
 Result<std::string> open_data_partition(const std::string& disk, const DataOptions& options);
 
+/// Lets the TPM of this machine unlock an encrypted partition, instead of the TPM that did so far.
+Result<> seal_with_recovery_key(const std::string& device, std::string_view key);
+
 /// Makes the next start destroy the data partition and its keys, and make a new one.
 Result<> erase_at_next_start(const std::string& disk);
 

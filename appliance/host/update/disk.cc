@@ -30,10 +30,12 @@ Result<bool> is_device(const std::string& path) {
   return S_ISBLK(status.st_mode);
 }
 
-/// Runs sfdisk on a disk whose other partitions are in use.
+/// Runs sfdisk on a disk whose other partitions are in use. The lock excludes the growth of the data partition, whose
+/// new size this write could undo.
 Result<> change_table(const std::string& disk, const std::string& what, unsigned number, const std::string& value) {
   auto done = host::run_checked(
-      {"sfdisk", "--no-reread", "--no-tell-kernel", what, disk, std::to_string(number), value}, {.timeout = 60s});
+      {"sfdisk", "--lock", "--no-reread", "--no-tell-kernel", what, disk, std::to_string(number), value},
+      {.timeout = 60s});
   if (!done) return std::unexpected(done.error());
   return {};
 }

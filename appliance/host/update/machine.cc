@@ -97,7 +97,8 @@ Result<Machine> find_machine(const std::string& root) {
   if (!is_version(machine.version) || machine.root_hash.size() != 64)
     return fail(machine_errors::no_appliance,
                 "os-release has no IMAGE_VERSION, or the kernel command line no roothash");
-  if (io::is_encrypted(machine.state)) machine.policy_key = file_text(root + std::string(kPolicyKey));
+  if (io::is_encrypted(machine.state) || io::is_encrypted(root + "/var/lib/posthouse"))  // a data disk, too
+    machine.policy_key = file_text(root + std::string(kPolicyKey));
   PH_ASSIGN(machine.disk, disk_of_root(root));
   return machine;
 }

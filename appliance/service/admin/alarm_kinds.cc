@@ -153,6 +153,10 @@ constexpr AlarmKind kAlarmKinds[] = {
      "receiver.consumer_lag_max.",
      "Speed up the consumer, or raise the limits of retention. Then run `posthouse alarms resolve "
      "consumer_missed_events`."},
+    {"data_disk_missing", Severity::critical,
+     "The data disk of the appliance is absent, locked or damaged. The node accepts and sends nothing.",
+     "Attach the disk; the node continues by itself. For a locked one, run `posthouse system unlock-data-disk`. If it "
+     "is lost, run `posthouse reset all`, and restore a backup."},
     {"data_not_encrypted", Severity::error,
      "system.encrypt is set, but the data partition was made without encryption.",
      "Remove the setting. Or use a TPM 2.0 and a signed image, and run `posthouse reset all`, which deletes all data."},
