@@ -209,10 +209,12 @@ def test_without_the_disk_ssh_follows_the_last_configuration(site, tmp_path):
 
 
 def test_a_new_system_disk_continues_as_the_same_node(site, key):
+    former = site.admin.key
     site.machine.power_cut()
-    site.replace_system_disk(key, CONFIGURATION.replace("1883", "1884"))
+    site.replace_system_disk(key, CONFIGURATION.replace("1883", "1884") + 'ntp = ["10.0.2.9"]\n')
     site.boot()
     site.expect_same_node()
+    assert "10.0.2.9" in site.admin.must("config", "export") and not Administrator(site.machine, former).can_log_in()
     assert site.subscribe("-C", str(len(site.sent))) == site.sent
 
 

@@ -29,12 +29,6 @@ std::set<std::string> local_tables(const std::vector<std::string>& keep) {
   return out;
 }
 
-/// Returns the value of a key, which is an empty table if the key is new.
-Value& value_of(Value& table, const std::string& key) {
-  if (Entry* found = table.find(key)) return found->value;
-  return table.entries.emplace_back(Entry{.key = key}).value;
-}
-
 /// Returns true for a text like "${values.site}" or "${site}", which would reach the gateways as it is.
 bool has_misspelt_value(const std::string& text, const std::vector<fleet::PlanValue>& values) {
   static const RE2 kExact(R"(\$\{value\.)"), kSimilar(R"((?i)(\$\(?|\{)\s*values?\.)");

@@ -86,6 +86,11 @@ std::string write_tree(Value root) {
   return out;
 }
 
+Value& value_of(Value& table, const std::string& key) {
+  if (Entry* found = table.find(key)) return found->value;
+  return table.entries.emplace_back(Entry{.key = key}).value;
+}
+
 std::string full_name(std::string_view path, std::string_view key) {
   return std::string(path).append(path.empty() ? "" : ".").append(key);
 }

@@ -17,6 +17,9 @@ std::string write_tree(Value root);
 /// Like parse(), for a tree with current names. `diagnostics` are those of its reader.
 Outcome parse_tree(const Value& root, const std::string& hostname, Diagnostics diagnostics);
 
+/// Returns the value of a key, which is an empty table if the key is new.
+Value& value_of(Value& table, const std::string& key);
+
 /// Returns "path.key", or the key if the path is empty.
 std::string full_name(std::string_view path, std::string_view key);
 /// Return the table or key with a full name, like "log" or "log.level"; null if the schema has none.

@@ -1,6 +1,8 @@
 #include "host/inventory/own_settings.h"
 
 #include <algorithm>
+#include <functional>
+#include <iterator>
 
 #include "core/fleet/first_tables.h"
 #include "core/settings/at.h"
@@ -22,9 +24,13 @@ bool is_invitation(const settings::Value& root, const Bundle& bundle, const std:
   return key && bundle.files.contains(inner_path(key->text, directory));
 }
 
-settings::Value& member_of(settings::Value& table, const std::string& key) {
-  if (settings::Entry* const found = table.find(key)) return found->value;
-  return table.entries.emplace_back(settings::Entry{.key = key}).value;
+/// Returns `present` with [system] of `root`, which is its tree. The other tables keep their comments, unless [system]
+/// has no header and so cannot be cut out.
+std::string with_system_of(settings::Value root, const std::string& present) {
+  const std::string others = settings::without_sections(present, "system");
+  if (settings::read_tree(others).find("system")) return settings::write_tree(std::move(root));
+  std::erase_if(root.entries, [](const settings::Entry& entry) { return entry.key != "system"; });
+  return others + (others.ends_with("\n\n") ? "" : "\n") + settings::write_tree(std::move(root));
 }
 
 }  // namespace
@@ -46,8 +52,8 @@ bool is_only_system(const std::string& text) {
 
 Result<std::string> with_system_keys(const std::string& present, const std::string& text, const std::string& hostname) {
   settings::Value given = settings::read_tree(text), root = settings::read_tree(present);
-  for (const settings::Entry& entry : member_of(given, "system").entries)
-    member_of(member_of(root, "system"), entry.key) = entry.value;
+  for (const settings::Entry& entry : value_of(given, "system").entries)
+    value_of(value_of(root, "system"), entry.key) = entry.value;
 
   const auto old = settings::parse(present, hostname).settings,
              fresh = settings::parse_tree(root, hostname, {}).settings;
@@ -56,14 +62,21 @@ Result<std::string> with_system_keys(const std::string& present, const std::stri
       !fresh && !alone.settings)
     return fail(kBadSettingsFile, alone.to_string("posthouse.toml"));
   if (old && fresh && old->node.name != fresh->node.name && is_name_in_use(root)) {
-    member_of(member_of(root, "node"), "name") = {.kind = settings::Value::Kind::string, .text = old->node.name};
+    value_of(value_of(root, "node"), "name") = {.kind = settings::Value::Kind::string, .text = old->node.name};
     return settings::write_tree(std::move(root));
   }
-  // The other tables keep their comments, unless [system] has no header and so cannot be cut out.
-  const std::string others = settings::without_sections(present, "system");
-  if (settings::read_tree(others).find("system")) return settings::write_tree(std::move(root));
-  std::erase_if(root.entries, [](const settings::Entry& entry) { return entry.key != "system"; });
-  return others + (others.ends_with("\n\n") ? "" : "\n") + settings::write_tree(std::move(root));
+  return with_system_of(std::move(root), present);
+}
+
+std::string on_other_machine(const std::string& node, const std::string& machine) {
+  const auto follows_node = [](const settings::Entry& entry) {
+    return entry.key == "hostname" || entry.key == "consumer";
+  };
+  settings::Value root = settings::read_tree(node), other = settings::read_tree(machine);
+  std::vector<settings::Entry>& system = value_of(root, "system").entries;
+  std::erase_if(system, std::not_fn(follows_node));
+  std::ranges::remove_copy_if(value_of(other, "system").entries, std::back_inserter(system), follows_node);
+  return with_system_of(std::move(root), node);
 }
 
 bool is_name_in_use(const settings::Value& configuration) {

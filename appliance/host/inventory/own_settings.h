@@ -22,6 +22,10 @@ bool is_only_system(const std::string& text);
 /// present name as node.name. `hostname` is the default of that key. Errors: config.bad_file, with the lines of `text`.
 Result<std::string> with_system_keys(const std::string& present, const std::string& text, const std::string& hostname);
 
+/// Returns the configuration of a node whose data disk has moved to another machine. That machine keeps its network
+/// and its administrators: the result has its [system], except for the node's name and the keys of consumers.
+std::string on_other_machine(const std::string& node, const std::string& machine);
+
 /// Returns true if a certificate, events or other members may have the node's name.
 bool is_name_in_use(const settings::Value& configuration);
 

@@ -11,6 +11,7 @@
 
 #include "host/helper/command.h"
 #include "host/helper/durable_file.h"
+#include "host/inventory/own_settings.h"
 #include "host/system/hypervisor.h"
 #include "host/system/places.h"
 #include "host/system/reset_state.h"
@@ -22,6 +23,8 @@ namespace {
 
 constexpr const char* kDataDiskUuid = "/var/lib/posthouse-system/data-disk/uuid";
 constexpr const char* kOldCopyMark = "/var/lib/posthouse-system/data-disk/old-copy";
+/// Has the configuration that the machine had before.
+constexpr const char* kAdoptedMark = "/var/lib/posthouse-system/data-disk/adopted";
 constexpr const char* kSpareConfigDirectory = "/var/lib/posthouse-system/data-disk/config";
 constexpr const char* kDataDiskFault = "/run/posthouse-system/data-disk-fault";
 constexpr const char* kDataDiskRoot = "/run/posthouse-system/data-disk";
@@ -122,6 +125,14 @@ Result<> retire_data_disk() {
   if (has_data_disk() && check_data_disk())
     PH_TRY(run_checked({"/usr/lib/posthouse/data-disk/retire"}, {.timeout = 2min}));
   return {};
+}
+
+Result<> complete_adoption(const std::function<Result<>(const Bundle&)>& apply) {
+  if (::access(kAdoptedMark, F_OK) != 0 || !has_data_disk()) return {};
+  PH_ASSIGN(const std::string machine, io::read_config_text(kAdoptedMark));
+  PH_ASSIGN(const std::string node, io::read_config_text(std::string(kConfiguration)));
+  PH_TRY(apply({on_other_machine(node, machine), {}}));
+  return remove_file(kAdoptedMark);
 }
 
 Result<> share_settings_between_disks(std::string_view configuration) {

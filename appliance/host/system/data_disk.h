@@ -2,10 +2,12 @@
 // files (docs/data_disk.md).
 #pragma once
 
+#include <functional>
 #include <string>
 #include <string_view>
 
 #include "base/result.h"
+#include "host/inventory/file_set.h"
 
 namespace ph::host {
 
@@ -40,6 +42,10 @@ Result<> record_data_disk(const std::string& uuid, const std::string& root = "")
 Result<> attach_data_disk();
 /// Marks a mounted data disk, so that the start after `reset all` erases it. attach_data_disk() undoes that.
 Result<> retire_data_disk();
+
+/// If the machine has just adopted its data disk, passes the node's configuration with the machine's own [system] to
+/// `apply`. A power cut repeats that.
+Result<> complete_adoption(const std::function<Result<>(const Bundle&)>& apply);
 
 /// Gives each disk what it needs without the other: the system disk gets the configuration, for network and SSH, and
 /// the data disk the default name of the node. Does nothing without a mounted data disk.

@@ -142,6 +142,7 @@ ProvisioningReport first_boot(const ImportOptions& options) {
   // this service may not change. In this order, the appliance's line for /etc/posthouse applies.
   if (reset && *reset)
     note(run_checked({"systemd-tmpfiles", "--create", "posthouse-appliance.conf", "posthouse.conf"}));
+  note(complete_adoption(options.apply));
   note(create_host_keys(std::string(kHostKeys)));
   ProvisioningReport report;
   {
