@@ -17,6 +17,7 @@ import program  # noqa: E402
 import roots  # noqa: E402
 import settings_partition  # noqa: E402
 from administrator import Administrator, create_key  # noqa: E402
+from updates import VERSION  # noqa: E402
 
 IMAGES = {"x86-64": "PH_IMAGE", "arm64": "PH_IMAGE_ARM64"}
 
@@ -104,6 +105,16 @@ def driverless_update(tmp_path_factory):
         binary = program.build("x86-64", build.version())
     subprocess.run([sys.executable, TOOLS, "build", "--version", "99.0.0", "--output", folder, "--extra", folder / "extra",
                     "--program", binary], check=True, timeout=1800)
+    return next(folder.glob("*.update"))
+
+
+@pytest.fixture(scope="session")
+def update(tmp_path_factory):
+    """An update with a program that is compiled anew. PH_SMALL_UPDATE names one that exists already."""
+    if "PH_SMALL_UPDATE" in os.environ:
+        return pathlib.Path(os.environ["PH_SMALL_UPDATE"])
+    folder = tmp_path_factory.mktemp("small")
+    subprocess.run([sys.executable, TOOLS, "build", "--version", VERSION, "--output", folder], check=True, timeout=3600)
     return next(folder.glob("*.update"))
 
 

@@ -106,6 +106,11 @@ class Site:
         """Returns the document that a command prints on an appliance; an empty one if it prints none."""
         return json.loads(self.attempt(f"ssh admin@{name} posthouse {words} --json").stdout or "{}")
 
+    def wire_bytes(self, name):
+        """Returns the bytes of all frames to and from an appliance."""
+        counters = json.loads(self.run(f"ip -json -statistics link show {name}"))[0]["stats64"]
+        return counters["rx"]["bytes"] + counters["tx"]["bytes"]
+
     def stored(self, category):
         return [json.loads(line) for line in self.attempt(f"ssh admin@fra posthouse events read {category}").stdout.splitlines()]
 

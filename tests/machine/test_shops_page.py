@@ -3,6 +3,10 @@ and the gateway shop-1. The test has no shell on them. The operator's program is
 
 The tests run in order. One that disturbs a machine does so within `with press:`, and ends with `press.check_each_once()`."""
 import dataclasses
+import os
+import pathlib
+import re
+import subprocess
 import tomllib
 
 import pytest
@@ -12,6 +16,9 @@ from harness.page_reader import Reader
 from harness.page_steps import part_of
 from harness.waiting import wait_until
 from shop_site import Press, Site
+from updates import VERSION, WIRE_MAX
+
+DATA_DISK = "data.raw"  # of fra, in the folder of the site
 
 
 def steps_for_two_machines():
@@ -25,7 +32,11 @@ def site(new_machine, key, tmp_path_factory):
     assert binary(), "run `tools/dev build` first"
     made = Site(tmp_path_factory.mktemp("operator"), binary(), key)
     try:
-        for machine in [made.flash(new_machine, name).start() for name in ("fra", "shop-1")]:
+        with open(made.folder / DATA_DISK, "wb") as disk:
+            disk.truncate(100 << 30)
+        second_disk = ["-device", "virtio-scsi-pci,id=scsi", "-device", "scsi-hd,bus=scsi.0,drive=data",
+                       "-drive", f"if=none,id=data,format=raw,discard=unmap,file={disk.name}"]
+        for machine in [made.flash(new_machine, "fra", arguments=second_disk).start(), made.flash(new_machine, "shop-1").start()]:
             machine.wait_for_ssh()
         yield made
     finally:
@@ -109,7 +120,44 @@ def test_each_acknowledged_message_arrives_once_through_power_cuts(site, press):
     press.check_each_once()
 
 
-# Further disturbances go here: the next test revokes the device.
+def test_the_datacenter_moves_to_a_data_disk_through_a_power_cut(site, press):
+    fra, move = site.machines["fra"], "ssh admin@fra posthouse system data-disk sda"
+    node_id = site.ask("fra", "status")["node_id"]
+    with press:
+        press.wait_for_more()
+        with subprocess.Popen(site.command(f"exec {move}"), stdin=subprocess.DEVNULL) as first:
+            wait_until(lambda: (site.folder / DATA_DISK).stat().st_blocks * 512 > 4 << 20, LIMIT, "a part of the copy", step=0.1)
+            fra.power_cut()
+            first.kill()
+        fra.start().wait_for_ssh()
+        again = site.attempt(f"{move} --yes")
+        assert again.returncode == 0 or "on a data disk already" in again.stdout + again.stderr, again
+        press.wait_for_more()
+        fra.power_cut()
+        fra.start().wait_for_ssh()
+    status = site.ask("fra", "status")
+    assert status["node_id"] == node_id and status["disk"]["free_bytes"] > 90 << 30
+    press.check_each_once()
+
+
+def test_the_shop_takes_a_small_update_through_a_power_cut(site, press, update):
+    shop, fleet = site.machines["shop-1"], site.folder / "fleet-fra"
+    (fleet / "running.update").symlink_to(pathlib.Path(os.environ["PH_IMAGE"]).resolve().with_suffix(".update"))
+    (fleet / "new.update").symlink_to(update)
+    site.run("""ssh admin@fra posthouse fleet upload < fleet-fra/new.update; echo 'updates = ["new.update"]' >> fleet-fra/fleet.toml""")
+    before = site.wire_bytes("shop-1")
+    answer = site.run("posthouse fleet sign fleet-fra | ssh admin@fra posthouse fleet apply")
+    stated = float(re.search(rf"download from \S+ to {VERSION} \(x86-64\): ([\d.]+) MB", answer)[1]) * 1e6
+    with press:
+        wait_until(lambda: site.wire_bytes("shop-1") - before > stated / 2, LIMIT, "half of the download", step=0.2)
+        shop.power_cut()
+        shop.start()
+        wait_until(lambda: re.search(f"^{VERSION} +good +running", site.attempt("ssh admin@shop-1 posthouse image list").stdout, re.M),
+                   2 * LIMIT, lambda: str(site.ask("fra", "fleet status gateways")), step=20)
+        press.wait_for_more()
+    print(f"{stated:.0f} bytes stated; {site.wire_bytes('shop-1') - before} on the wire, with the device, the journal and SSH")
+    assert stated <= WIRE_MAX and site.wire_bytes("shop-1") - before < 2 * WIRE_MAX
+    press.check_each_once()
 
 
 def test_the_last_commands_of_the_page_replace_the_device(site, reader, press):

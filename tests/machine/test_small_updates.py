@@ -8,35 +8,17 @@ import os
 import pathlib
 import re
 import subprocess
-import sys
 import threading
 
 import pytest
 
-import program
 import release
-import roots
 from administrator import LIMIT, Administrator
 from harness.node import binary
 from machine import SERVERS
-from updates import Server, install, running, wait_for_slots, wait_until_good
+from updates import VERSION, WIRE_MAX, Server, install, running, wait_for_slots, wait_until_good
 
-VERSION = "99.0.0"
-WIRE_MAX = 12e6
 CHUNK = 1 << 20
-
-
-@pytest.fixture(scope="module")
-def update(tmp_path_factory):
-    """An update with a program that is compiled anew. PH_SMALL_UPDATE names one that exists already."""
-    if "PH_SMALL_UPDATE" in os.environ:
-        return pathlib.Path(os.environ["PH_SMALL_UPDATE"])
-    folder = tmp_path_factory.mktemp("small")
-    with roots.locked("x86-64"):
-        built = program.build("x86-64", VERSION)
-    subprocess.run([sys.executable, roots.TREE / "tools/image", "build", "--version", VERSION, "--output", folder,
-                    "--program", built], check=True, timeout=1800)
-    return next(folder.glob("*.update"))
 
 
 class CountingServer(Server):

@@ -8,6 +8,9 @@ import subprocess
 
 from administrator import LIMIT
 
+VERSION = "99.0.0"  # of the fixture `update`
+WIRE_MAX = 12e6  # bytes of a small update with another program
+
 
 class Server(http.server.BaseHTTPRequestHandler):
     """Offers the files of a folder, also ranges of them."""
