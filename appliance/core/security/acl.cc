@@ -1,5 +1,6 @@
 #include "core/security/acl.h"
 
+#include <algorithm>
 #include <array>
 
 #include "codec/mqtt/text.h"
@@ -51,6 +52,7 @@ bool widens(ByteView name, bool first_in_filter) {
   if (first_in_filter && name.starts_with('$')) return true;  // "$SYS" with "%c/#" would be "$SYS/#"
   // Mountpoints and rewrite rules write the client "a/b" as "a%2Fb" (topics::fill_client()), and the client "a%2Fb" as
   // "a%252Fb". Without this check a rule "%c/#" would give the topics of the first client to the second one.
+  if (!name.contains('%')) return false;
   for (ByteView escape : {"%00", "%23", "%24", "%25", "%2B", "%2F"})
     if (name.find(escape) != name.npos) return true;
   return false;
@@ -98,8 +100,9 @@ Expanded expand(const TopicRule& topic, const Identity& who) {
   for (ByteView rest = topic.filter; !rest.empty();) {
     const Placeholder* p = placeholder_at(rest);
     if (!p) {
-      filter += rest[0];
-      rest.remove_prefix(1);
+      const size_t plain = std::min(rest.find_first_of("%$", 1), rest.size());
+      filter += rest.substr(0, plain);
+      rest.remove_prefix(plain);
       continue;
     }
     if (p->username && !who.username) return out;
@@ -110,6 +113,14 @@ Expanded expand(const TopicRule& topic, const Identity& who) {
   }
   if (!out.widening) out.filter = std::move(filter);
   return out;
+}
+
+bool has_widening_name(const Identity& who) {
+  return widens(who.client_id, true) || (who.username && widens(*who.username, true));
+}
+
+bool has_placeholder(ByteView text) {
+  return std::ranges::any_of(kPlaceholders, [&](const Placeholder& p) { return text.contains(p.text); });
 }
 
 ByteView subject_of(ByteView topic) {

@@ -89,6 +89,9 @@ struct Expanded {
   bool widening = false;
 };
 Expanded expand(const TopicRule& topic, const Identity& who);
+/// Returns false if expand() finds no filter widening for this client.
+bool has_widening_name(const Identity& who);
+bool has_placeholder(ByteView text);
 
 /// Returns the topic or filter without the prefixes "$share/<group>/", "$queue/", "$exclusive/", "$delayed/<seconds>/".
 ByteView subject_of(ByteView topic);

@@ -1,7 +1,6 @@
 #include "core/security/policy.h"
 
 #include <algorithm>
-#include <span>
 #include <tuple>
 
 #include "base/result.h"
@@ -53,11 +52,15 @@ void Policy::set_user(const std::string& name, const User* user) {
 
 Policy::RuleKey Policy::key_of(const Rule& rule, uint64_t place) {
   if (rule.username) return {Subject::username, *rule.username, place};
-  return {rule.client_id ? Subject::client_id : Subject::all, rule.client_id.value_or(""), place};
+  if (rule.client_id) return {Subject::client_id, *rule.client_id, place};
+  return {rule.address || !rule.name_has.empty() ? Subject::unnamed : Subject::common, "", place};
 }
 
 void Policy::set_rule(uint64_t place, const Rule* rule) {
-  if (const Rule* const before = rules_.find(place)) {
+  const Rule* const before = rules_.find(place);
+  for (const Rule* const each : {before, rule})
+    if (each && std::get<Subject>(key_of(*each, place)) == Subject::common) common_ = std::make_shared<CommonRules>();
+  if (before) {
     address_rules_ -= before->address.has_value();
     by_subject_.erase(key_of(*before, place));
   }
@@ -83,19 +86,37 @@ PasswordHash Policy::decoy(uint64_t draw) const {
   return out;
 }
 
+void Policy::add_rules_of(Subject subject, const std::string& name, const Identity& who,
+                          std::vector<PlacedRule>& out) const {
+  by_subject_.visit_from({subject, name, 0}, [&](const RuleKey& key, const Rule* rule) {
+    if (std::get<0>(key) != subject || std::get<1>(key) != name) return false;
+    if (rule->concerns(who)) out.emplace_back(std::get<2>(key), rule);
+    return true;
+  });
+}
+
+std::vector<PlacedRule> Policy::own_rules_of(const Identity& who) const {
+  std::vector<PlacedRule> found;
+  if (rules_.empty()) return found;
+  add_rules_of(Subject::unnamed, {}, who, found);
+  add_rules_of(Subject::username, who.username.value_or(std::string()), who, found);
+  add_rules_of(Subject::client_id, who.client_id, who, found);
+  return found;
+}
+
+const RuleIndex& Policy::common_rules() const {
+  const RuleIndex* index = common_->index;
+  if (index) return *index;
+  std::vector<PlacedRule> found;
+  add_rules_of(Subject::common, {}, {}, found);
+  // Several workers can build it at once. None waits for another, and all use the first result.
+  auto built = std::make_unique<const RuleIndex>(found);
+  return common_->index.compare_exchange_strong(index, built.get()) ? *built.release() : *index;
+}
+
 std::vector<const Rule*> Policy::rules_of(const Identity& who) const {
-  if (rules_.empty()) return {};
-  std::vector<std::pair<uint64_t, const Rule*>> found;
-  const auto add = [&](Subject subject, const std::string& name) {
-    by_subject_.visit_from({subject, name, 0}, [&](const RuleKey& key, const Rule* rule) {
-      if (std::get<0>(key) != subject || std::get<1>(key) != name) return false;
-      if (rule->concerns(who)) found.emplace_back(std::get<2>(key), rule);
-      return true;
-    });
-  };
-  add(Subject::all, {});
-  add(Subject::username, who.username.value_or(std::string()));
-  add(Subject::client_id, who.client_id);
+  std::vector<PlacedRule> found = own_rules_of(who);
+  add_rules_of(Subject::common, {}, who, found);
   std::ranges::sort(found);
   std::vector<const Rule*> out;
   for (const auto& [place, rule] : found) out.push_back(rule);
@@ -111,68 +132,82 @@ void Access::follow(const PolicyPtr& policy, bool superuser) {
   if (policy == policy_ && superuser == superuser_) return;
   policy_ = policy;
   superuser_ = superuser;
-  lines_.clear();
-  expanded_.clear();
   answers_.clear();
   compile();
 }
 
 void Access::compile() {
-  if (!superuser_) {
-    for (const Rule* rule : policy_->rules_of(who_)) add_lines(*rule);
-    for (const Rule& rule : claims_) add_lines(rule);
-  }
-  lines_.shrink_to_fit();
-  limited_ = std::ranges::any_of(lines_, [](const Line& line) { return line.limits.any(); });
+  constexpr uint64_t kFirstClaim = UINT64_MAX / 2;  // behind the rules of the policy
+  std::vector<PlacedRule> own = policy_->own_rules_of(who_);
+  for (const Rule& rule : claims_) own.emplace_back(kFirstClaim + own.size(), &rule);
+  own_ = own.empty() ? nullptr : std::make_unique<const RuleIndex>(own);
+  limited_ = std::ranges::any_of(own, [](const PlacedRule& each) { return each.second->limits.any(); });
   publish_ordinary_ = ordinary_publish_answer();
 }
 
-void Access::add_lines(const Rule& rule) {
-  Line line{{}, rule.permission, rule.action, false, rule.topics.empty(), rule.limits};
-  if (line.every) return lines_.push_back(line);
-  for (const TopicRule& topic : rule.topics) {
-    line.exact = topic.exact;
-    line.filter = topic.filter;
-    line.every = false;
-    if (topic.placeholders) {
-      Expanded e = expand(topic, who_);
-      if (e.widening && rule.permission == Permission::deny)
-        line.every = true;
-      else if (e.filter)
-        line.filter = expanded_.emplace_front(std::move(*e.filter));
-      else
-        continue;
+/// Visits at least the lines that have a topic in common with `filter`, in no order. A line is valid during its visit.
+template <class Visit>
+void Access::visit_lines(const RuleIndex& rules, ByteView filter, const Visit& visit) const {
+  const auto visit_entry = [&](const RuleIndex::Entry& entry) {
+    const Rule& rule = *entry.rule;
+    Line line{entry.place,  {},         rule.permission, rule.action, entry.topic && entry.topic->exact,
+              !entry.topic, rule.limits};
+    Expanded named;
+    if (entry.topic) line.filter = entry.topic->filter;
+    if (entry.topic && entry.topic->placeholders) {
+      named = expand(*entry.topic, who_);
+      line.every = named.widening && rule.permission == Permission::deny;
+      if (!line.every && !named.filter) return;
+      if (named.filter) line.filter = *named.filter;
     }
-    lines_.push_back(line);
-  }
+    visit(line);
+  };
+  rules.visit_near(filter, std::cref(visit_entry));
+  if (widening_) rules.visit_denied_names(std::cref(visit_entry));
 }
 
-/// Returns the lines of the default rules. All clients share them, because they have no placeholders.
-std::span<const Access::Line> Access::default_lines() const {
-  const auto lines_of = [](bool local) {
-    std::vector<Line> out;
+/// The same for all rules of this client, without the default ones.
+template <class Visit>
+void Access::visit_own_lines(ByteView filter, const Visit& visit) const {
+  visit_lines(policy_->common_rules(), filter, visit);
+  if (own_) visit_lines(*own_, filter, visit);
+}
+
+/// Returns whether the first line that fits allows; nullopt if none fits.
+template <class Predicate>
+std::optional<bool> Access::first_own_line(ByteView filter, const Predicate& fits) const {
+  std::optional<bool> allows;
+  uint64_t first = UINT64_MAX;
+  visit_own_lines(filter, [&](const Line& line) {
+    if (line.place >= first || !fits(line)) return;
+    first = line.place;
+    allows = line.permission == Permission::allow;
+  });
+  return allows;
+}
+
+const RuleIndex& Access::default_index() const {
+  const auto index_of = [](bool local) {
+    std::vector<PlacedRule> rules;
     for (const Rule& rule : default_rules(local)) {
-      PH_ASSERT(!rule.topics.empty(), "a default rule names its topics");
-      for (const TopicRule& topic : rule.topics)
-        out.push_back({topic.filter, rule.permission, rule.action, topic.exact});
+      PH_ASSERT(rule.permission == Permission::deny, "the order of the default rules does not matter");
+      rules.emplace_back(0, &rule);
     }
-    return out;
+    return RuleIndex(rules);
   };
-  static const std::vector<Line> kLocal = lines_of(true), kRemote = lines_of(false);
-  if (!policy_->options().default_rules) return {};
-  return who_.local ? kLocal : kRemote;
+  static const RuleIndex kLocal = index_of(true), kRemote = index_of(false), kNone;
+  return !policy_->options().default_rules ? kNone : who_.local ? kLocal : kRemote;
 }
 
 /// Returns the answer of may_publish() if it is the same for all topics that do not begin with '$'.
 std::optional<bool> Access::ordinary_publish_answer() const {
-  for (const auto lines : {std::span(lines_), default_lines()})
-    for (const Line& line : lines) {
-      if (line.action != Action::publish && line.action != Action::all) continue;
-      if (!line.every && line.filter.starts_with('$')) continue;
-      if (!line.every || line.limits.any()) return std::nullopt;
-      return line.permission == Permission::allow;
-    }
-  return policy_->no_match() == Permission::allow;
+  const RuleIndex::Entry* first = policy_->common_rules().first_for_publish();
+  if (const RuleIndex::Entry* const own = own_ ? own_->first_for_publish() : nullptr)
+    if (!first || own->place < first->place) first = own;
+  if (!first) first = default_index().first_for_publish();
+  if (!first) return policy_->no_match() == Permission::allow;
+  if (first->topic || first->rule->limits.any()) return std::nullopt;
+  return first->rule->permission == Permission::allow;
 }
 
 bool Access::Line::applies_to(Action asked, Flags flags) const {
@@ -191,44 +226,52 @@ bool Access::has_action(const Line& line, Action action) const {
 bool Access::exceeds_qos_limit(ByteView filter, uint8_t qos) const {
   if (!limited_) return false;
   const std::string wanted = (policy_->options().rules_see_mountpoint ? who_.mountpoint : "") + std::string(filter);
+  struct Reading {
+    uint64_t place;
+    FlagLimits limits;
+    bool allows, covers;
+  };
+  std::vector<Reading> lines;
+  visit_own_lines(wanted, [&](const Line& line) {
+    if (has_action(line, Action::receive) && (line.every || intersects(line.filter, wanted)))
+      lines.push_back({line.place, line.limits, line.permission == Permission::allow,
+                       line.every || (covers(line.filter, wanted) && (!line.exact || line.filter == wanted))});
+  });
+  std::ranges::sort(lines, {}, &Reading::place);
   bool other_qos_allowed = false;
-  for (const Line& line : lines_) {
-    if (!has_action(line, Action::receive) || !(line.every || intersects(line.filter, wanted))) continue;
-    const bool allows = line.permission == Permission::allow;
+  for (const Reading& line : lines) {
     if (!line.limits.has_qos(qos))
-      other_qos_allowed = other_qos_allowed || allows;
-    else if (!allows && (other_qos_allowed || line.limits.limits_qos()))
+      other_qos_allowed = other_qos_allowed || line.allows;
+    else if (!line.allows && (other_qos_allowed || line.limits.limits_qos()))
       return true;
-    else if (allows && (line.every || (covers(line.filter, wanted) && (!line.exact || line.filter == wanted))))
+    else if (line.allows && line.covers)
       return false;
   }
   return false;
 }
 
-/// Returns the result of the first matching line.
-std::optional<bool> Access::first_fit(ByteView topic, Action action, Flags flags, std::span<const Line> lines) const {
-  for (const Line& line : lines) {
-    if (!has_action(line, action) || !line.applies_to(action, flags)) continue;
-    bool fits = line.every;
-    if (!fits && line.exact)
-      fits = line.filter == topic;
-    else if (!fits)
-      fits = action != Action::subscribe || line.permission == Permission::allow ? covers(line.filter, topic)
-                                                                                 : intersects(line.filter, topic);
-    if (fits) return line.permission == Permission::allow;
-  }
-  return std::nullopt;
+bool Access::fits(const Line& line, ByteView topic, Action action, Flags flags) const {
+  if (!has_action(line, action) || !line.applies_to(action, flags)) return false;
+  if (line.every) return true;
+  if (line.exact) return line.filter == topic;
+  return action != Action::subscribe || line.permission == Permission::allow ? covers(line.filter, topic)
+                                                                             : intersects(line.filter, topic);
 }
 
 std::optional<bool> Access::own_fit(ByteView topic, Action action, Flags flags) const {
-  if (who_.mountpoint.empty() || !policy_->options().rules_see_mountpoint)
-    return first_fit(topic, action, flags, lines_);
-  return first_fit(who_.mountpoint + std::string(topic), action, flags, lines_);
+  std::string mounted;
+  if (!who_.mountpoint.empty() && policy_->options().rules_see_mountpoint) {
+    mounted = who_.mountpoint + std::string(topic);
+    topic = mounted;
+  }
+  return first_own_line(topic, [&](const Line& line) { return fits(line, topic, action, flags); });
 }
 
 bool Access::decide(ByteView topic, Action action, Flags flags) const {
   if (const auto own = own_fit(topic, action, flags)) return *own;
-  return first_fit(topic, action, flags, default_lines()).value_or(policy_->no_match() == Permission::allow);
+  bool denied = false;
+  visit_lines(default_index(), topic, [&](const Line& line) { denied = denied || fits(line, topic, action, flags); });
+  return !denied && policy_->no_match() == Permission::allow;
 }
 
 Ruling Access::ruling(ByteView topic, Action action, Flags flags) const {
@@ -263,19 +306,20 @@ bool Access::may_subscribe(ByteView filter, uint8_t qos) const {
     return line.action == Action::subscribe && line.permission == Permission::deny && !line.every &&
            line.limits.has_qos(qos) && covers(line.filter, filter);
   };
-  if (!plain && std::ranges::any_of(lines_, denies_prefix)) return false;
+  if (plain) {
+    const auto names_filter = [&](const Line& line) {
+      return line.exact && line.action != Action::publish && line.filter == filter && line.limits.has_qos(qos);
+    };
+    return first_own_line(filter, names_filter).value_or(true);
+  }
   // A member of a group, or the owner of a filter, would take messages that nobody gets then.
-  if (!plain)
-    return decide(subject, Action::receive, {}) && std::ranges::none_of(lines_, [&](const Line& line) {
-             const bool reading = line.action != Action::publish && line.permission == Permission::deny && !line.every;
-             return reading && line.limits.has_qos(qos) &&
-                    intersects(line.filter,
-                               (policy_->options().rules_see_mountpoint ? who_.mountpoint : "") + std::string(subject));
-           });
-  for (const Line& line : lines_)
-    if (line.exact && line.action != Action::publish && line.filter == filter && line.limits.has_qos(qos))
-      return line.permission == Permission::allow;
-  return true;
+  const std::string wanted = (policy_->options().rules_see_mountpoint ? who_.mountpoint : "") + std::string(subject);
+  const auto denies_part = [&](const Line& line) {
+    return line.action != Action::publish && line.permission == Permission::deny && !line.every &&
+           line.limits.has_qos(qos) && intersects(line.filter, wanted);
+  };
+  return !first_own_line(filter, denies_prefix).has_value() && decide(subject, Action::receive, {}) &&
+         !first_own_line(wanted, denies_part).has_value();
 }
 
 bool Access::may_receive(ByteView topic) const {

@@ -3,12 +3,11 @@
 // and each filter of a SUBSCRIBE.
 #pragma once
 
+#include <atomic>
 #include <cstdint>
-#include <forward_list>
 #include <map>
 #include <memory>
 #include <optional>
-#include <span>
 #include <string>
 #include <tuple>
 #include <unordered_map>
@@ -19,6 +18,7 @@
 #include "core/security/acl.h"
 #include "core/security/ban.h"
 #include "core/security/password.h"
+#include "core/security/rule_index.h"
 #include "core/security/scram.h"
 
 namespace ph::security {
@@ -104,18 +104,28 @@ class Policy {
   bool same_rights(const Policy& other) const;
   /// Returns the rules that concern this client, in order, without the default ones.
   std::vector<const Rule*> rules_of(const Identity& who) const;
+  /// Returns the rules without a condition on the client. The first call after a change of them builds the index.
+  const RuleIndex& common_rules() const;
+  /// Returns the other rules that concern this client.
+  std::vector<PlacedRule> own_rules_of(const Identity& who) const;
   const std::map<std::string, PolicyPtr>& realms() const { return *realms_; }
 
  private:
-  enum class Subject : uint8_t { all, username, client_id };
+  enum class Subject : uint8_t { common, unnamed, username, client_id };
   using RuleKey = std::tuple<Subject, std::string, uint64_t>;  // the last part is the place
+  struct CommonRules {
+    std::atomic<const RuleIndex*> index = nullptr;  // null: it is not built yet
+    ~CommonRules() { delete index; }
+  };
   static RuleKey key_of(const Rule& rule, uint64_t place);
+  void add_rules_of(Subject subject, const std::string& name, const Identity& who, std::vector<PlacedRule>& out) const;
 
   PolicyOptions options_;
   SharedMap<std::string, User> users_;
   std::map<std::pair<PasswordHash::Scheme, uint32_t>, size_t> costs_;  // users by scheme and iterations of their hash
   SharedMap<uint64_t, Rule> rules_;                                    // by place
   SharedMap<RuleKey, const Rule*> by_subject_;
+  std::shared_ptr<CommonRules> common_ = std::make_shared<CommonRules>();  // of all copies with the same such rules
   size_t address_rules_ = 0;
   BanList bans_;
   std::shared_ptr<const std::map<std::string, PolicyPtr>> realms_;
@@ -151,7 +161,8 @@ class Access {
  private:
   static constexpr size_t kAnswersMax = 32;
   struct Line {
-    ByteView filter;  // of the policy, or in expanded_
+    uint64_t place = 0;
+    ByteView filter;  // with the client's names
     Permission permission = Permission::allow;
     Action action = Action::all;
     bool exact = false;
@@ -166,11 +177,16 @@ class Access {
   };
 
   void compile();
-  void add_lines(const Rule& rule);
+  template <class Visit>
+  void visit_lines(const RuleIndex& rules, ByteView filter, const Visit& visit) const;
+  template <class Visit>
+  void visit_own_lines(ByteView filter, const Visit& visit) const;
+  template <class Predicate>
+  std::optional<bool> first_own_line(ByteView filter, const Predicate& fits) const;
   bool decide(ByteView topic, Action action, Flags flags) const;
   std::optional<bool> own_fit(ByteView topic, Action action, Flags flags) const;
-  std::span<const Line> default_lines() const;
-  std::optional<bool> first_fit(ByteView topic, Action action, Flags flags, std::span<const Line> lines) const;
+  const RuleIndex& default_index() const;
+  bool fits(const Line& line, ByteView topic, Action action, Flags flags) const;
   bool has_action(const Line& line, Action action) const;
   bool exceeds_qos_limit(ByteView filter, uint8_t qos) const;
   std::optional<bool> ordinary_publish_answer() const;
@@ -178,11 +194,11 @@ class Access {
   PolicyPtr policy_;
   Identity who_;
   bool superuser_;
-  bool limited_ = false;  // some line has limits
+  bool limited_ = false;  // some rule has limits
+  const bool widening_ = has_widening_name(who_);
   std::vector<Rule> claims_;
-  std::vector<Line> lines_;                  // without the default rules
-  std::forward_list<std::string> expanded_;  // an empty std::deque would allocate 600 bytes for each client
-  std::optional<bool> publish_ordinary_;     // of ordinary_publish_answer()
+  std::unique_ptr<const RuleIndex> own_;  // its rules besides the common ones; null: it has none
+  std::optional<bool> publish_ordinary_;  // of ordinary_publish_answer()
   std::unordered_map<std::string, bool, TextHash, std::equal_to<>> answers_;  // of may_publish
 };
 
