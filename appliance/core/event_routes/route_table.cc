@@ -3,7 +3,6 @@
 #include <algorithm>
 
 #include "base/mask.h"
-#include "codec/mqtt/text.h"
 
 namespace ph::route {
 
@@ -15,7 +14,7 @@ RouteTable::RouteTable(const std::vector<Rule>& rules) {
       else
         wild_.push_back({mask, i});
     }
-    for (const std::string& filter : rules[i].topics) filters_.push_back({filter, i});
+    for (const std::string& filter : rules[i].topics) filters_.insert(filter).value.push_back(i);
     if (rules[i].categories.empty() && rules[i].topics.empty() && !default_) default_ = i;
   }
   std::sort(wild_.begin(), wild_.end(), [](const Mask& a, const Mask& b) {
@@ -40,8 +39,10 @@ std::optional<size_t> RouteTable::of_category(std::string_view category) const {
 
 std::vector<size_t> RouteTable::of_topic(std::string_view topic) const {
   std::vector<size_t> out;
-  for (const Mask& filter : filters_)
-    if ((out.empty() || out.back() != filter.rule) && mqtt::matches(filter.text, topic)) out.push_back(filter.rule);
+  filters_.match(topic, topic.starts_with('$'),
+                 [&](const std::vector<size_t>& rules) { out.insert(out.end(), rules.begin(), rules.end()); });
+  std::ranges::sort(out);
+  out.erase(std::ranges::unique(out).begin(), out.end());
   return out;
 }
 

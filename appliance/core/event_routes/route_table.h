@@ -13,6 +13,8 @@
 #include <unordered_map>
 #include <vector>
 
+#include "core/mqtt_topics/filter_index.h"
+
 namespace ph::route {
 
 struct Rule {
@@ -49,8 +51,8 @@ class RouteTable {
     size_t operator()(std::string_view s) const { return std::hash<std::string_view>{}(s); }
   };
   std::unordered_map<std::string, size_t, Hash, std::equal_to<>> exact_;
-  std::vector<Mask> wild_;     // longest prefix first
-  std::vector<Mask> filters_;  // by rule
+  std::vector<Mask> wild_;                            // longest prefix first
+  topics::FilterIndex<std::vector<size_t>> filters_;  // with their rules
   std::optional<size_t> default_;
 };
 

@@ -84,7 +84,14 @@ class FilterIndex {
   template <class Visit>
   void match(ByteView topic, Visit&& visit) {
     if (filters_ == 0) return;
-    walk(kRoot, topic, topic.starts_with('$'), visit);
+    const auto visit_value = [&](uint32_t payload) { visit(values_[payload]); };
+    walk(kRoot, topic, topic.starts_with('$'), visit_value);
+  }
+  /// The same for an index that threads share. If `reserved`, wildcards do not match the first level.
+  template <class Visit>
+  void match(ByteView topic, bool reserved, Visit&& visit) const {
+    const auto visit_value = [&](uint32_t payload) { visit(values_[payload]); };
+    walk(kRoot, topic, reserved, visit_value);
   }
 
  private:
@@ -98,7 +105,7 @@ class FilterIndex {
 
   /// Depth is bounded by the deepest filter that was inserted.
   template <class Visit>
-  [[gnu::flatten]] void walk(NodeIndex node, ByteView rest, bool reserved, Visit& visit) {
+  [[gnu::flatten]] void walk(NodeIndex node, ByteView rest, bool reserved, Visit& visit) const {
     for (;;) {
       if (tree_.first_child(node) == kNone) return;
       if (!reserved) visit_node(tree_.hash_sign(node), visit);
@@ -127,17 +134,17 @@ class FilterIndex {
 
   /// The topic ends at this node: its own filter, and "#" below it, which covers its parent too.
   template <class Visit>
-  void finish(NodeIndex node, Visit& visit) {
+  void finish(NodeIndex node, Visit& visit) const {
     if (node == kNone) return;
     visit_node(node, visit);
     visit_node(tree_.hash_sign(node), visit);
   }
 
   template <class Visit>
-  void visit_node(NodeIndex node, Visit& visit) {
+  void visit_node(NodeIndex node, Visit& visit) const {
     if (node == kNone) return;
     const uint32_t payload = tree_.payload(node);
-    if (payload != kNone) visit(values_[payload]);
+    if (payload != kNone) visit(payload);
   }
 
   LevelTree tree_;

@@ -1,5 +1,6 @@
 #include "core/mqtt_topics/topic_rewrite.h"
 
+#include <algorithm>
 #include <array>
 
 #include <fmt/format.h>
@@ -88,18 +89,23 @@ std::string fill_client(ByteView text, ByteView client_id, ByteView username) {
   return out;
 }
 
+TopicRewrite::TopicRewrite(std::vector<RewriteRule> rules) : rules_(std::move(rules)) {
+  for (size_t i = 0; i < rules_.size(); ++i) by_from_.insert(rules_[i].from).value.push_back(i);
+}
+
 std::optional<std::string> TopicRewrite::apply(RewriteRule::On on, ByteView topic, ByteView client_id,
                                                ByteView username) const {
-  for (const RewriteRule& rule : rules_) {
-    if (rule.on != RewriteRule::On::both && rule.on != on) continue;
-    const auto captures = capture(rule.from, topic);
-    if (!captures) continue;
-    std::string out = fill(rule.to, *captures, client_id, username);
-    const bool valid = on == RewriteRule::On::publish ? mqtt::topic_valid(out) : mqtt::filter_valid(out);
-    if (!valid || out.size() > UINT16_MAX) return std::nullopt;
-    return out;
-  }
-  return std::nullopt;
+  size_t first = rules_.size();
+  by_from_.match(topic, false, [&](const std::vector<size_t>& numbers) {
+    for (const size_t i : numbers)
+      if (rules_[i].on == RewriteRule::On::both || rules_[i].on == on) first = std::min(first, i);
+  });
+  const auto captures = first < rules_.size() ? capture(rules_[first].from, topic) : std::nullopt;
+  if (!captures) return std::nullopt;
+  std::string out = fill(rules_[first].to, *captures, client_id, username);
+  const bool valid = on == RewriteRule::On::publish ? mqtt::topic_valid(out) : mqtt::filter_valid(out);
+  if (!valid || out.size() > UINT16_MAX) return std::nullopt;
+  return out;
 }
 
 }  // namespace ph::topics

@@ -16,6 +16,7 @@
 #include <vector>
 
 #include "base/bytes.h"
+#include "core/mqtt_topics/filter_index.h"
 
 namespace ph::topics {
 
@@ -32,7 +33,7 @@ struct RewriteRule {
 
 class TopicRewrite {
  public:
-  explicit TopicRewrite(std::vector<RewriteRule> rules = {}) : rules_(std::move(rules)) {}
+  explicit TopicRewrite(std::vector<RewriteRule> rules = {});
   bool empty() const { return rules_.empty(); }
 
   /// nullopt: no rule is for it. `on` is publish or subscribe.
@@ -40,6 +41,7 @@ class TopicRewrite {
 
  private:
   std::vector<RewriteRule> rules_;
+  FilterIndex<std::vector<size_t>> by_from_;  // the numbers of the rules
 };
 
 }  // namespace ph::topics
