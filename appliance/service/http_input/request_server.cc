@@ -110,6 +110,10 @@ RequestServer::RequestServer(const LineServerContext& context, std::unique_ptr<B
             done({http::Role::administrator, token ? token->name : peer.certificate_name});
           },
           server_options()) {
+  for (const settings::InputToken& token : settings_.tokens)
+    if (const auto secret = material_.secrets.find(token.name);
+        secret != material_.secrets.end() && !secret->second.empty())
+      tokens_.emplace(crypto_.digest(port::Hash::sha256, secret->second), &token);
   router_.add({.method = "POST",
                .path = reader_->path(),
                .handler = std::bind_front(&RequestServer::arrive, this),
@@ -134,14 +138,9 @@ http::ServerOptions RequestServer::server_options() {
 }
 
 const settings::InputToken* RequestServer::token_of(const http::Request& request) const {
-  if (settings_.tokens.empty()) return nullptr;
-  const std::string presented = presented_secret(request);
-  for (const settings::InputToken& token : settings_.tokens) {
-    const auto secret = material_.secrets.find(token.name);
-    if (!presented.empty() && secret != material_.secrets.end() && security::equal_secrets(presented, secret->second))
-      return &token;
-  }
-  return nullptr;
+  if (tokens_.empty()) return nullptr;
+  const auto found = tokens_.find(crypto_.digest(port::Hash::sha256, presented_secret(request)));
+  return found == tokens_.end() ? nullptr : found->second;
 }
 
 std::optional<http::Response> RequestServer::screen(const http::Request& request, const port::Peer& peer) {

@@ -112,6 +112,8 @@ class RequestServer final : public LineServer {
   commit::Committer& committer_;
   const port::Crypto& crypto_;
   const AllowedSenders allowed_;
+  // By the digest of the secret, so the time of a search tells nothing about secrets.
+  std::map<std::string, const settings::InputToken*> tokens_;
   const std::shared_ptr<const BodyReader> reader_;
   const LaneThreads threads_;
   RequestKeys keys_;
