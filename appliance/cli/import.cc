@@ -214,7 +214,7 @@ int append_rule(const NodeOptions& options, const security::Rule& rule) {
   return print_outcome(options, *answer, true, "added rule " + admin::new_rule_id(*answer));
 }
 
-/// Adds the rules one after the other, because a cluster limits the size of a change, and takes them back if one is
+/// Adds the rules in groups, because a cluster limits the size of a change, and takes them back if one is
 /// refused. A deny rule precedes the rules that it limits, so an interruption widens nothing.
 int import_rules(const NodeOptions& options, const std::string& file) {
   const auto text = io::read_text(file);
@@ -235,15 +235,21 @@ int import_rules(const NodeOptions& options, const std::string& file) {
   for (const std::string& note : converted.notes) fmt::print(stderr, "# Mosquitto: {}\n", printable(note));
   const uint64_t last_before = last_rule_id(*before);
   std::vector<uint64_t> added;
-  for (const security::Rule& rule : converted.rules) {
-    const auto answer = ask_node(options, {"POST", std::string(admin::kRulesPath), admin::rule_json(rule)}, code);
+  for (auto next = converted.rules.begin(); next != converted.rules.end();) {
+    std::string rows;
+    size_t count = 0;
+    for (; next != converted.rules.end() && count < table::kChangesMax && rows.size() < kImportBytes; ++count)
+      rows += (count == 0 ? "" : ",") + admin::rule_json(*next++);
+    const auto answer =
+        ask_node(options, {"POST", std::string(admin::kImportRulesPath), R"({"rules":[)" + rows + "]}"}, code);
     if (!answer) {
       take_back_rules(options, std::move(added));
       return code;
     }
-    // A cluster answers a repeated rule with the id of the present one.
-    const uint64_t id = number_field(parse_object_or_empty(*answer), "id");
-    if (id > (added.empty() ? last_before : added.back())) added.push_back(id);
+    // A cluster answers repeated rules with the id of the present ones.
+    const uint64_t first = number_field(parse_object_or_empty(*answer), "id");
+    if (first > (added.empty() ? last_before : added.back()))
+      for (uint64_t id = first; id < first + count; ++id) added.push_back(id);
   }
   const size_t imported = converted.rules.size();
   return print_done(options, fmt::format(R"({{"imported":{}}})", imported), "imported " + counted(imported, "rule"));

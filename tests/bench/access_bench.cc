@@ -33,7 +33,7 @@ void add_entries(benchmark::State& state, const Add& add) {
 
 void add_rules(benchmark::State& state) {
   add_entries(state, [](access::AccessStore& store, const std::string& name) {
-    store.add_rule({.username = name, .topics = {{"devices/" + name + "/#"}}}, [](const Result<uint64_t>&) {});
+    store.add_rules({{.username = name, .topics = {{"devices/" + name + "/#"}}}}, [](const Result<uint64_t>&) {});
   });
 }
 

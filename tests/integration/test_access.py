@@ -267,6 +267,16 @@ def test_rules_of_mosquitto_are_imported(gateway, tmp_path):
     assert "is not topic, user or pattern" in cli(node, "acl", "import", str(file), code=2)
 
 
+def test_a_long_import_keeps_the_order_of_its_rules(gateway, tmp_path):
+    node = gateway({"authz": {"no_match": "deny"}})
+    topics = [f"t{number}" for number in range(1000)]
+    (tmp_path / "acl").write_text("".join(f"user {topic}\ntopic write {topic}\n" for topic in topics) + "pattern write last/%c\n")
+    assert "imported 1001 rules" in cli(node, "acl", "import", str(tmp_path / "acl"))
+    rows = json.loads(cli(node, "acl", "list", "--json"))["data"]
+    assert [topic for row in rows if "username" in row for topic in row["topics"]] == topics
+    assert ["Not authorized" in pub(node, "last/m7", None, "5", 1, "m", "-i", client)[1] for client in ("m7", "m8")] == [False, True]
+
+
 def test_rules_take_away_a_will_that_they_no_longer_allow(gateway, subscribe):
     node = gateway()
     sub = subscribe(node, "plant/#")

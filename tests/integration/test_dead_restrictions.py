@@ -177,10 +177,12 @@ def test_commands_refuse_rules_and_bans_without_effect(gateway):  # noqa: F811
     assert refused(pub(node, "open/a", None, "311", 1, "m", "-i", "meter-17 "))
 
 
-def test_an_import_with_a_refused_rule_adds_none(gateway):  # noqa: F811
+@pytest.mark.parametrize("users_before", [1, 300])
+def test_an_import_with_a_refused_rule_adds_none(gateway, users_before):  # noqa: F811
     node = gateway({"authz": {"no_match": "deny"}})
     before = must(node, "acl", "list")
-    done = run(node, "acl", "import", "-", text="user ann\ntopic read a\nuser bob\ntopic deny secret/*\n")
+    done = run(node, "acl", "import", "-",
+               text="".join(f"user a{number}\ntopic read a\n" for number in range(users_before)) + "user bob\ntopic deny secret/*\n")
     assert done.returncode != 0 and "no rule was imported" in done.stderr, done
     assert must(node, "acl", "list") == before
 

@@ -47,6 +47,8 @@ def add_rules(probe, node):
     probe.verb(config, "acl del", added["id"])
     probe.verb(config, "acl del", added["id"], case="unknown")
     probe.request(node, "DELETE", f"{RULES}/{second['id']}")
+    probe.request(node, "POST", RULES.replace("/rules", "/import_rules"), {"rules": [rule]})
+    probe.request(node, "POST", RULES.replace("/rules", "/import_rules"), {"rules": [{}]}, case="invalid")
     probe.verb(config, "acl import", "-", given="user bob\ntopic read a/#\n")
 
 

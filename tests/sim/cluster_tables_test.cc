@@ -146,7 +146,7 @@ TEST_F(TableScenario, concurrent_rules_are_kept_and_a_repeated_one_is_added_once
   form();
   access::AccessStore first = access_of(0), second = access_of(3);
   const auto add = [](access::AccessStore& to, const char* topic) {
-    to.add_rule({.topics = {*security::parse_topic_rule(topic)}}, [](const Result<uint64_t>&) {});
+    to.add_rules({{.topics = {*security::parse_topic_rule(topic)}}}, [](const Result<uint64_t>&) {});
   };
   add(first, "a");
   add(second, "b");

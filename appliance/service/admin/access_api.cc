@@ -254,6 +254,13 @@ void AccessApi::add_rule_routes(http::Router& router) {
               Role::administrator,
               [this](const ExchangePtr& e) { add_rule(e); },
               {.summary = "Adds an access rule behind all others.", .body = body, .response = row}});
+  router.add({"POST",
+              std::string(kImportRulesPath),
+              Role::administrator,
+              [this](const ExchangePtr& e) { import_rules(e); },
+              {.summary = "Adds several access rules behind all others: all or none.",
+               .body = {{"rules", "array", "At most 120, each like the body of a single rule."}},
+               .response = {{"id", "integer", "Of the first rule. The others follow it."}}}});
   router.add({"DELETE",
               rules + "/{id}",
               Role::administrator,
@@ -367,9 +374,27 @@ void AccessApi::add_rule(const http::ExchangePtr& exchange) {
   if (!object) return refuse_request(exchange, "the body must be a JSON object");
   auto rule = read_rule(*object);
   if (!rule) return refuse_request(exchange, rule.error());
-  store_.add_rule(*rule, [exchange, added = *rule](Result<uint64_t> number) {
+  store_.add_rules({*rule}, [exchange, added = *rule](Result<uint64_t> number) {
     if (!number) return respond_to_change(exchange, 201, "")(std::unexpected(number.error()));
     exchange->respond(201, row_text(kRuleColumns, {.of = added, .id = *number}));
+  });
+}
+
+void AccessApi::import_rules(const http::ExchangePtr& exchange) {
+  const auto object = parse_object(exchange->body());
+  const json::value* const rows = object ? object->if_contains("rules") : nullptr;
+  if (!rows || !rows->is_array()) return refuse_request(exchange, "the body must have the array `rules`");
+  std::vector<Rule> rules;
+  for (const json::value& row : rows->get_array()) {
+    const std::string place = "rule " + std::to_string(rules.size() + 1) + ": ";
+    if (!row.is_object()) return refuse_request(exchange, place + "it must be a JSON object");
+    auto rule = read_rule(row.get_object());
+    if (!rule) return refuse_request(exchange, place + rule.error());
+    rules.push_back(std::move(*rule));
+  }
+  store_.add_rules(std::move(rules), [exchange](Result<uint64_t> first) {
+    if (!first) return respond_to_change(exchange, 201, "")(std::unexpected(first.error()));
+    exchange->respond(201, json_text(json::object{{"id", *first}}));
   });
 }
 

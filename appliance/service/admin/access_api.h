@@ -27,6 +27,7 @@ namespace ph::admin {
 inline constexpr std::string_view kUsersPath = "/api/v5/authentication/password_based:built_in_database/users";
 inline constexpr std::string_view kImportPath = "/api/v5/authentication/password_based:built_in_database/import_users";
 inline constexpr std::string_view kRulesPath = "/api/v5/authorization/sources/built_in_database/rules";
+inline constexpr std::string_view kImportRulesPath = "/api/v5/authorization/sources/built_in_database/import_rules";
 inline constexpr std::string_view kBannedPath = "/api/v5/banned";
 
 class AccessApi {
@@ -54,6 +55,7 @@ class AccessApi {
   void change_user(const http::ExchangePtr& exchange);
   void list_rules(const http::ExchangePtr& exchange);
   void add_rule(const http::ExchangePtr& exchange);
+  void import_rules(const http::ExchangePtr& exchange);
   void remove_rule(const http::ExchangePtr& exchange);
   void list_bans(const http::ExchangePtr& exchange);
   void add_ban(const http::ExchangePtr& exchange);

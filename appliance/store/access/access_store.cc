@@ -221,16 +221,34 @@ void AccessStore::import_rest(security::Users users, size_t imported, Done done)
 
 // --- rules
 
-void AccessStore::add_rule(const security::Rule& rule, std::move_only_function<void(Result<uint64_t>)> done) {
+bool AccessStore::are_last_rules(const std::vector<security::Rule>& rules) const {
+  if (rules_.size() < rules.size()) return false;
+  const auto first = std::prev(rules_.end(), std::ssize(rules));
+  return first->first + rules.size() - 1 == rules_.rbegin()->first &&
+         std::equal(rules.begin(), rules.end(), first, [](const auto& a, const auto& b) { return a == b.second; });
+}
+
+void AccessStore::add_rules(std::vector<security::Rule> rules, std::move_only_function<void(Result<uint64_t>)> done) {
+  if (rules.empty() || rules.size() > table::kChangesMax)
+    return done(fail(errors::invalid, "one change has 1 to " + std::to_string(table::kChangesMax) + " rules"));
   const auto id = std::make_shared<uint64_t>();
-  auto plan = [this, id, rule]() -> Result<Transaction> {
-    // An operator repeats the request after an unknown outcome. It then finds the first rule, or competes for its id.
-    const bool repeated = tables_.shared() && !rules_.empty() && rules_.rbegin()->second == rule;
-    if (!repeated && rules_.size() >= security::kRulesMax) return fail(errors::full, "too many rules");
-    if (const auto fault = repeated ? std::nullopt : security::lint_last_rule(*policy_, rule))
-      return fail(errors::invalid, fault->message + "; " + fault->remedy);
-    *id = repeated ? rules_.rbegin()->first : last_rule_ + 1;
-    return replace_row(tables_, security::rule_key(*id), encode(rule));
+  auto plan = [this, id, added = std::move(rules)]() -> Result<Transaction> {
+    // An operator repeats the request after an unknown outcome. It then finds the first rules, or competes for their
+    // ids.
+    const bool repeated = tables_.shared() && are_last_rules(added);
+    if (!repeated && rules_.size() + added.size() > security::kRulesMax) return fail(errors::full, "too many rules");
+    *id = repeated ? rules_.rbegin()->first + 1 - added.size() : last_rule_ + 1;
+    Transaction out;
+    security::Policy earlier = *policy_;
+    for (uint64_t next = *id; const security::Rule& rule : added) {
+      if (const auto fault = repeated ? std::nullopt : security::lint_last_rule(earlier, rule))
+        return fail(errors::invalid, fault->message + "; " + fault->remedy);
+      earlier.set_rule(configured_.rules.size() + next, &rule);
+      const std::string key = security::rule_key(next++);
+      out.expect(key, tables_.revision_of(key));
+      out.put(key, encode(rule));
+    }
+    return out;
   };
   tables_.update(std::move(plan), [id, then = std::move(done)](Result<> outcome) mutable {
     if (!outcome && outcome.error().code != table::errors::not_visible)

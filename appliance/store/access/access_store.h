@@ -54,9 +54,10 @@ class AccessStore {
   void remove_user(const std::string& name, Done done);
   /// Replaces existing users. A single node applies all or none; a cluster applies parts of table::kChangesMax.
   void import_users(security::Users users, Done done);
-  /// Returns the id of the rule. In a cluster, a rule that equals the last one is not added again. A rule
-  /// without effect is invalid (core/security/lint.h).
-  void add_rule(const security::Rule& rule, std::move_only_function<void(Result<uint64_t>)> done);
+  /// Adds all or none of 1 to table::kChangesMax rules, and returns the id of the first; the others follow it. In a
+  /// cluster, rules that equal the last ones are not added again. A rule without effect is invalid
+  /// (core/security/lint.h).
+  void add_rules(std::vector<security::Rule> rules, std::move_only_function<void(Result<uint64_t>)> done);
   void remove_rule(uint64_t id, Done done);
   /// Can extend a ban of the same kind and name, but never shortens it. bans() has the result.
   void add_ban(security::Ban ban, Done done);
@@ -81,6 +82,7 @@ class AccessStore {
   Result<> check_superuser(const std::string& name, const security::User& user) const;
   void replace_user(const std::string& name, const std::optional<std::string>& record, Done done);
   void import_rest(security::Users users, size_t imported, Done done);
+  bool are_last_rules(const std::vector<security::Rule>& rules) const;
   void remove_expired_bans();
 
   port::Loop& loop_;

@@ -110,7 +110,7 @@ TEST_F(AccessStoreTest, rules_keep_their_order_and_ids_are_not_used_again) {
   auto add = [&](const char* topic) {
     security::Rule rule;
     rule.topics.push_back(*security::parse_topic_rule(topic));
-    store_->add_rule(rule, [&](Result<uint64_t> id) { ids.push_back(id.value()); });
+    store_->add_rules({rule}, [&](Result<uint64_t> id) { ids.push_back(id.value()); });
     loop_.run_posted();
   };
   add("a");
@@ -168,7 +168,7 @@ TEST_F(AccessStoreTest, what_cannot_be_read_is_counted_and_stays) {
   EXPECT_FALSE(policy_->user("new"));
   EXPECT_EQ(memory_.size(), 4U);
   uint64_t id = 0;
-  store_->add_rule({}, [&](Result<uint64_t> r) { id = r.value(); });
+  store_->add_rules({security::Rule{}}, [&](Result<uint64_t> r) { id = r.value(); });
   EXPECT_EQ(id, 0U);
   loop_.run_posted();
   EXPECT_EQ(id, 8U) << "an unreadable rule keeps its id";
