@@ -9,8 +9,10 @@
 #include <cstdio>
 #include <filesystem>
 #include <memory>
+#include <span>
 
 #include "base/base64.h"
+#include "base/counted.h"
 #include "base/printable.h"
 #include "cli/cli.h"
 #include "cli/node.h"
@@ -18,6 +20,7 @@
 #include "codec/mqtt/packet.h"
 #include "codec/mqtt/text.h"
 #include "core/settings/paths.h"
+#include "io/input_lines.h"
 #include "io/loop.h"
 #include "io/text_file.h"
 #include "service/admin/json_text.h"
@@ -39,10 +42,11 @@ struct MessageOptions : NodeOptions {
   std::vector<std::string> filters;
   int qos = 1;
   bool retain = false;
+  bool lines = false;
   std::optional<uint64_t> count;
 };
 
-/// One MQTT 5 connection with one request at a time. The calling thread runs the loop while it waits.
+/// One MQTT 5 connection. The calling thread runs the loop while it waits.
 class LocalClient final : public port::ConnectionHandler {
  public:
   using OnMessage = std::function<void(const mqtt::Publish&)>;
@@ -55,17 +59,27 @@ class LocalClient final : public port::ConnectionHandler {
     return accepted(reason, "connection");
   }
 
-  /// Returns the reason code of the acknowledgement.
-  Result<mqtt::ReasonCode> publish(ByteView topic, ByteView payload, uint8_t qos, bool retain) {
-    mqtt::Publish message{.topic = topic, .payload = payload, .qos = qos, .retain = retain};
-    if (qos > 0) message.packet_id = 1;
+  /// Sends at most window() messages at once, and returns the reason code of each acknowledgement.
+  Result<std::vector<mqtt::ReasonCode>> publish(mqtt::Publish message, std::span<const ByteView> payloads) {
+    PH_ASSERT(payloads.size() <= window_, "the broker accepts all messages without an answer");
+    reasons_.assign(payloads.size(), mqtt::ReasonCode::success);
+    unanswered_ = message.qos > 0 ? payloads.size() : 0;
     std::string out;
-    encode(message, mqtt::Version::v5, out);
+    for (const ByteView payload : payloads) {
+      message.payload = payload;
+      if (message.qos > 0) ++message.packet_id;
+      encode(message, mqtt::Version::v5, out);
+    }
     connection_->send(Slice(std::move(out)));
-    if (qos > 0) return response();
-    // A broker that refuses the message disconnects, which the response to a ping would show.
+    // A broker that refuses a message with QoS 0 disconnects, which the response to a ping would show.
+    if (unanswered_ == 0) PH_TRY(ping());
+    while (const size_t before = unanswered_) PH_TRY(wait_for([&] { return unanswered_ < before; }));
+    return reasons_;
+  }
+
+  Result<> ping() {
     send(mqtt::Pingreq{});
-    return response();
+    return wait_for([&] { return response_.has_value(); }).transform([&] { response_.reset(); });
   }
 
   Result<> subscribe(const std::vector<std::string>& filters, uint8_t qos) {
@@ -86,6 +100,7 @@ class LocalClient final : public port::ConnectionHandler {
   }
 
   size_t packet_max() const { return packet_max_; }
+  size_t window() const { return window_; }
 
   void disconnect() {
     send(mqtt::Disconnect{});
@@ -124,12 +139,17 @@ class LocalClient final : public port::ConnectionHandler {
     connection_->send(Slice(std::move(out)));
   }
 
-  /// Waits for the response to the latest request.
-  Result<mqtt::ReasonCode> response() {
-    loop_.run_until([&] { return ended_ || response_; }, kResponseTimeout);
-    if (response_) return *std::exchange(response_, std::nullopt);
+  Result<> wait_for(const std::function<bool()>& answered) {
+    loop_.run_until([&] { return ended_ || answered(); }, kResponseTimeout);
+    if (answered()) return {};
     if (ended_) return std::unexpected(*ended_);
     return fail(kNoResponse, "the broker does not respond");
+  }
+
+  /// Waits for the response to the latest request.
+  Result<mqtt::ReasonCode> response() {
+    PH_TRY(wait_for([&] { return response_.has_value(); }));
+    return *std::exchange(response_, std::nullopt);
   }
 
   static Result<> accepted(mqtt::ReasonCode reason, std::string_view what) {
@@ -144,6 +164,7 @@ class LocalClient final : public port::ConnectionHandler {
   void on(const mqtt::Connack& p) {
     response_ = p.reason;
     packet_max_ = p.properties.maximum_packet_size.value_or(kPacketMax);
+    window_ = p.properties.receive_maximum.value_or(UINT16_MAX);
   }
   void on(const mqtt::Suback& p) {
     response_ = mqtt::ReasonCode::success;
@@ -158,12 +179,12 @@ class LocalClient final : public port::ConnectionHandler {
   }
   void on(const mqtt::Ack& p) {
     using mqtt::PacketType;
-    if (p.type == PacketType::pubrec && !mqtt::is_error(p.reason)) {
-      matched_ = p.reason;
-      return send(mqtt::Ack{.type = PacketType::pubrel, .packet_id = p.packet_id});
-    }
     if (p.type == PacketType::pubrel) return send(mqtt::Ack{.type = PacketType::pubcomp, .packet_id = p.packet_id});
-    response_ = p.type == PacketType::pubcomp ? matched_ : p.reason;
+    if (unanswered_ == 0 || p.packet_id == 0 || p.packet_id > reasons_.size()) return;
+    if (p.type != PacketType::pubcomp) reasons_[p.packet_id - 1] = p.reason;
+    if (p.type == PacketType::pubrec && !mqtt::is_error(p.reason))
+      return send(mqtt::Ack{.type = PacketType::pubrel, .packet_id = p.packet_id});
+    --unanswered_;
   }
   void on(const mqtt::Publish& p) {
     on_message_(p);
@@ -187,7 +208,9 @@ class LocalClient final : public port::ConnectionHandler {
   std::unique_ptr<port::Timer> ping_;
   std::unique_ptr<port::Connection> connection_;
   std::optional<mqtt::ReasonCode> response_;
-  mqtt::ReasonCode matched_ = mqtt::ReasonCode::success;  // of a PUBREC
+  std::vector<mqtt::ReasonCode> reasons_;  // of the messages that were sent last, by packet id
+  size_t unanswered_ = 0;
+  size_t window_ = 1;
   std::optional<Error> ended_;
   size_t packet_max_ = kPacketMax;  // of the broker
   bool pings_ = false;
@@ -213,6 +236,37 @@ bool output_closed() {
   return ::poll(&output, 1, 0) > 0 && (output.revents & (POLLERR | POLLHUP)) != 0;
 }
 
+/// The messages of one `publish` that the broker has accepted.
+struct Published {
+  uint64_t count = 0;
+  bool matched = true;  // the last one had a subscriber
+
+  /// Stops at the first refusal. The broker may have accepted later ones of these messages.
+  Result<> add(LocalClient& client, const MessageOptions& o, std::span<const ByteView> payloads) {
+    PH_ASSIGN(const auto reasons,
+              client.publish({.topic = o.topic, .qos = static_cast<uint8_t>(o.qos), .retain = o.retain}, payloads));
+    for (const mqtt::ReasonCode reason : reasons) {
+      if (mqtt::is_error(reason)) return fail(kRefusedByBroker, fmt::format("'{}': {}", o.topic, mqtt::name(reason)));
+      matched = reason != mqtt::ReasonCode::no_matching_subscribers;
+      ++count;
+    }
+    return {};
+  }
+};
+
+/// An empty line is no message: with --retain, it would delete the retained one.
+Result<> publish_lines(LocalClient& client, const MessageOptions& o, Published& published) {
+  io::InputLines input(client.packet_max());
+  for (;;) {
+    PH_ASSIGN(auto lines, input.next(std::chrono::seconds(kKeepAliveSeconds / 3)));
+    if (!lines) return {};
+    std::erase(*lines, "");
+    if (lines->empty()) PH_TRY(client.ping());
+    for (size_t at = 0; at < lines->size(); at += client.window())
+      PH_TRY(published.add(client, o, std::span(*lines).subspan(at, std::min(client.window(), lines->size() - at))));
+  }
+}
+
 int publish(const MessageOptions& o) {
   if (!mqtt::topic_valid(o.topic) || !mqtt::utf8_valid(o.topic))
     return report_error(kInvalid, {kBadMessage, fmt::format("'{}' is not a valid topic", o.topic)});
@@ -220,31 +274,32 @@ int publish(const MessageOptions& o) {
   if (!socket) return kInvalid;
   // The broker names its limit in CONNACK, and the input may take longer than a connection may be silent.
   size_t payload_max = kPacketMax;
-  if (!o.payload) {
+  if (!o.payload && !o.lines) {
     LocalClient probe;
     if (const auto connected = connect_to(probe, *socket); !connected) return report_failure(o, connected.error());
     payload_max = probe.packet_max();
     probe.disconnect();
   }
-  const Result<std::string> payload = o.payload ? *o.payload : io::read_bytes("-", payload_max);
+  const Result<std::string> payload = o.payload || o.lines ? o.payload.value_or("") : io::read_bytes("-", payload_max);
   if (!payload) return report_error(kInvalid, {payload.error().code, payload.error().detail + " (broker.packet_max)"});
   LocalClient client;
   if (const auto connected = connect_to(client, *socket); !connected) return report_failure(o, connected.error());
-  auto matched = mqtt::ReasonCode::success;
-  const uint64_t count = o.count.value_or(1);
-  for (uint64_t i = 0; i < count; ++i) {
-    const auto reason = client.publish(o.topic, *payload, static_cast<uint8_t>(o.qos), o.retain);
-    if (!reason) return report_failure(o, reason.error());
-    if (mqtt::is_error(*reason))
-      return report_failure(o, {kRefusedByBroker, fmt::format("'{}': {}", o.topic, mqtt::name(*reason))});
-    matched = *reason;
+  Published published;
+  if (!o.lines) {
+    for (const ByteView once = *payload; published.count < o.count.value_or(1);)
+      if (const auto sent = published.add(client, o, {&once, 1}); !sent) return report_failure(o, sent.error());
+  } else if (const auto sent = publish_lines(client, o, published); !sent) {
+    return report_failure(
+        o, {sent.error().code, fmt::format("{}; the broker has accepted the first {}", sent.error().detail,
+                                           counted(published.count, "message"))});
   }
   client.disconnect();
-  const bool nobody = matched == mqtt::ReasonCode::no_matching_subscribers;
-  boost::json::object document{{"topic", o.topic}, {"count", count}, {"subscribers", !nobody}};
+  const bool nobody = !published.matched;
+  boost::json::object document{{"topic", o.topic}, {"count", published.count}, {"subscribers", !nobody}};
   if (o.qos == 0) document["subscribers"] = nullptr;  // only an acknowledgement tells
   return print_done(o, admin::json_text(document),
-                    fmt::format("published to {}{}", o.topic, nobody ? "; no client subscribes to it now" : ""));
+                    fmt::format("published {}to {}{}", o.lines ? counted(published.count, "message") + " " : "",
+                                o.topic, nobody ? "; no client subscribes to it now" : ""));
 }
 
 void print_message(const MessageOptions& o, const mqtt::Publish& message) {
@@ -302,6 +357,8 @@ void add_message_verbs(CLI::App& app, int& code) {
   sub->add_option("FILTER", o->filters, "topic filters, such as 'plant/#'")->required();
   sub->callback([o, &code] { code = subscribe(*o); });
   pub->add_option("--count", o->count, "publish it that many times");
+  pub->add_flag("-l,--lines", o->lines, "publish each line of standard input that is not empty, as it arrives")
+      ->excludes("PAYLOAD", "--count");
   sub->add_option("--count", o->count, "end after that many messages");
   for (CLI::App* verb : {pub, sub}) {
     verb->add_option("--qos", o->qos, "quality of service")->check(CLI::IsMember({0, 1, 2}))->capture_default_str();
