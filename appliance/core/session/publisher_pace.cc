@@ -19,6 +19,7 @@ Duration PublisherPace::on_message(Instant now) {
   if (round_.messages++ == 0) round_.first = now;
   round_.last = now;
   ++unanswered_;
+  schedule_.on_message(now);
   if (now < hurried_until_) return {};
   if (now < window_.until) {
     if (unanswered_ >= window_.messages && reaction_ < kReactionMax) window_.until = now + kRememberFor;
@@ -29,11 +30,14 @@ Duration PublisherPace::on_message(Instant now) {
   // A device that sends every 20 ms and is answered at once looks like one that waits. To tell them apart, one answer
   // is late by twice that time: only the first device sends its next message meanwhile. All connections probe in the
   // same moment, because a sync for one of them would answer the others, too.
-  const Duration probe = 2 * reaction_ + kProbeMin;
+  // A probe stops a publisher that waits, so one with a known schedule gets fewer.
+  const Duration spare = schedule_.wait(), probe = 2 * (reaction_ + spare) + kProbeMin;
   const int64_t period = now.time_since_epoch() / kProbeEvery;
-  if (round_.messages == 1)
-    round_.probes = std::exchange(probed_period_, period) != period || now.time_since_epoch() % kProbeEvery < probe;
-  return round_.probes ? probe : Duration();
+  if (round_.messages == 1) {
+    const bool due = std::exchange(probed_period_, period) != period || now.time_since_epoch() % kProbeEvery < probe;
+    if (due && (!schedule_.is_known() || period % (kRememberFor / kProbeEvery) == 0)) round_.probe = probe;
+  }
+  return std::max(round_.probe, round_.messages == 1 ? spare : Duration());
 }
 
 void PublisherPace::on_acknowledged(Instant now) {
@@ -49,6 +53,8 @@ void PublisherPace::on_acknowledged(Instant now) {
 void PublisherPace::end_round(Instant now) {
   const Round ended = std::exchange(round_, {});
   reaction_ = now - ended.answered;
+  if (const Duration latency = ended.answered - ended.last; ended.probe > Duration() && ended.messages == 1)
+    schedule_.on_late_answer(latency, reaction_ + std::max(latency - ended.probe, Duration()));
   const std::optional<bool> stopped = has_stopped(ended, now);
   if (!stopped) return;
   stops_ = *stopped ? std::min<uint8_t>(stops_ + 1, kStopsToBelieve) : 0;
@@ -69,7 +75,7 @@ std::optional<bool> PublisherPace::has_stopped(const Round& round, Instant now) 
   if (round.messages > 1) {
     if (silence >= kMuchLonger * round.spacing()) return true;
     // If the sync is quick, the answer to a full window comes before any silence.
-    if (round.spacing() < kBurstSpacingMax && !round.probes) return std::nullopt;
+    if (round.spacing() < kBurstSpacingMax && round.probe == Duration()) return std::nullopt;
     return false;
   }
   if (round.unanswered > 1) return std::nullopt;

@@ -3,7 +3,8 @@
 //
 // MQTT does not tell how many messages a client sends without an answer, so only its timing can show that. An error in
 // one direction costs flash wear. In the other, it would cut a client from thousands of messages a second to ten. So a
-// publisher that might be waiting is answered at once, until it shows that it is not.
+// publisher that might be waiting is answered at once, until it shows that it is not, or that it has time to spare
+// (publisher_schedule.h).
 //
 // A round consists of the messages between two acknowledgements.
 #pragma once
@@ -12,6 +13,7 @@
 #include <optional>
 
 #include "base/time.h"
+#include "core/session/publisher_schedule.h"
 
 namespace ph::session {
 
@@ -38,7 +40,7 @@ class PublisherPace {
     Instant last{};
     uint32_t unanswered = 0;  // when its first acknowledgement came; 0: none has come
     Instant answered{};
-    bool probes = false;
+    Duration probe{};  // the intended delay of its answer; zero: it is no probe
     Duration spacing() const { return (last - first) / (messages - 1); }
   };
 
@@ -51,6 +53,7 @@ class PublisherPace {
   Duration reaction_{};  // from the acknowledgement that ended the previous round to the next message
   uint8_t stops_ = 0;    // successive rounds at whose end the publisher seemed to wait
   int64_t probed_period_ = 0;
+  PublisherSchedule schedule_;
   /// The publisher has stopped at so many unanswered messages.
   struct Window {
     uint32_t messages = 0;

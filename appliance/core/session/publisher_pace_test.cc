@@ -21,12 +21,14 @@ struct Habit {
   Duration period{};    // between two messages; zero: it sends whenever its window has room
   size_t window = 100;  // unanswered messages
   Duration reaction = 100us;
-  bool random = false;  // `period` is only the mean
+  bool random = false;      // `period` is only the mean
+  Duration jitter{};        // the most that it notices an answer later
+  bool catches_up = false;  // a late message does not move the next one
 };
 
 class Site {
  public:
-  explicit Site(bool shares) : shares_(shares) {}
+  explicit Site(bool shares, Duration sync_time = kSyncTime) : shares_(shares), sync_time_(sync_time) {}
 
   void add(size_t count, const Habit& habit) {
     for (size_t i = 0; i < count; ++i)
@@ -58,7 +60,7 @@ class Site {
     for (; !p.answers.empty() && p.answers.front() <= now_; p.answers.pop_front()) --p.unanswered;
     for (int burst = 0; burst < 10 && p.next <= now_ && p.unanswered < p.habit.window; ++burst) {
       const double factor = p.habit.random ? -std::log(static_cast<double>(1 + random_.below(1'000'000)) / 1e6) : 1;
-      p.next = now_ + std::chrono::duration_cast<Duration>(p.habit.period * factor);
+      p.next = (p.habit.catches_up ? p.next : now_) + std::chrono::duration_cast<Duration>(p.habit.period * factor);
       ++p.unanswered;
       last_sent += &p == &publishers_.back() ? 1 : 0;
       const Duration wait = std::min(p.pace.on_message(now_), synced_at_ + kInterval - now_);
@@ -68,10 +70,10 @@ class Site {
   }
 
   void sync() {
-    if (now_ < synced_at_ + kSyncTime) return;
+    if (now_ < synced_at_ + sync_time_) return;
     for (Publisher* p : std::exchange(syncing_, {})) {
       p->pace.on_acknowledged(now_);
-      p->answers.push_back(now_ + p->habit.reaction);
+      p->answers.push_back(now_ + p->habit.reaction + p->habit.jitter * random_.below(1000) / 1000);
     }
     if (now_ < deadline_) return;
     ++syncs;
@@ -81,6 +83,7 @@ class Site {
   }
 
   const bool shares_;
+  const Duration sync_time_;
   Random random_{1};
   Instant now_ = Instant() + 1h;
   Instant synced_at_{};
@@ -117,6 +120,54 @@ TEST(PublisherPace, a_publisher_that_waits_keeps_its_rate) {
       };
       EXPECT_GE(sent(true), sent(false) * 95 / 100) << "window " << window << ", reaction " << reaction / 1us << " us";
     }
+}
+
+TEST(PublisherPace, devices_that_wait_and_then_pause_share_their_syncs_at_the_same_rate) {
+  for (const bool catches_up : {false, true})
+    for (const Duration jitter : std::vector<Duration>{0ms, 3ms})
+      for (const Duration period : std::vector<Duration>{20ms, 33ms, 50ms}) {
+        Site site(true);
+        site.add(50, {.period = period, .window = 1, .jitter = jitter, .catches_up = catches_up});
+        site.run(10s);
+        site.run(20s);
+        const auto messages = static_cast<size_t>(20s / period);
+        SCOPED_TRACE(testing::Message() << period / 1ms << " ms, jitter " << jitter / 1ms << ", catches up "
+                                        << catches_up);
+        EXPECT_LE(site.syncs, 5 * messages / 2);  // instead of 50 in each period
+        EXPECT_GE(site.last_sent, messages * 97 / 100);
+      }
+}
+
+TEST(PublisherPace, a_publisher_that_waits_keeps_its_rate_whatever_its_pauses_and_the_disk) {
+  const Habit habits[] = {{.period = 20ms, .window = 1},
+                          {.period = 45ms, .window = 1},
+                          {.window = 1, .reaction = 20ms},
+                          {.window = 1, .jitter = 1ms},
+                          {.window = 1, .jitter = 40ms}};
+  for (const Duration sync_time : std::vector<Duration>{kSyncTime, 5ms, 15ms})
+    for (const Habit& habit : habits) {
+      const auto sent = [&](bool shares) {
+        Site site(shares, sync_time);
+        site.add(1, habit);
+        site.run(60s);
+        return site.last_sent;
+      };
+      EXPECT_GE(sent(true), sent(false) * 93 / 100)
+          << "habit " << &habit - habits << ", sync " << sync_time / 1us << " us";
+    }
+}
+
+TEST(PublisherPace, a_device_that_ends_its_pauses_is_answered_at_once) {
+  const auto sent = [&](bool shares) {
+    Site site(shares);
+    site.add(1, {.period = 40ms, .window = 1});
+    site.run(10s);
+    site.change({.window = 1});
+    site.run(200ms);
+    site.run(5s);
+    return site.last_sent;
+  };
+  EXPECT_GE(sent(true), sent(false) * 95 / 100);
 }
 
 TEST(PublisherPace, a_publisher_that_begins_to_wait_is_noticed_after_a_few_messages) {
