@@ -126,7 +126,7 @@ class TestMachine : public ::testing::Test {
       const std::string& running = noise(kTestRootBytes, 2);
       root_ = running.substr(0, 500'000) + noise(kTestNewBytes / 2, update.seed) +
               running.substr(2'000'001, 2'000'000) + noise(kTestNewBytes / 2, update.seed + 1) +
-              running.substr(700'003, 1'494'304);  // ends with a chunk
+              running.substr(500'003, 1'494'304);  // ends with a chunk
       root_.resize(kTestRootBytes);
       verity_ = noise(kTestVerityBytes, 3).substr(32);
     }

@@ -24,10 +24,10 @@ TEST(OnOtherMachine, a_node_keeps_its_name_and_the_machine_its_network_and_keys)
   const auto found = settings::parse(text, "posthouse").settings;
   ASSERT_TRUE(found) << text;
   EXPECT_EQ(found->node.name, "fra");
-  ASSERT_EQ(found->system.interfaces.size(), 1U);
-  EXPECT_EQ(found->system.interfaces[0].addresses, std::vector<std::string>{"192.0.2.2/24"});
-  ASSERT_EQ(found->system.admin_keys.size(), 1U);
-  EXPECT_TRUE(found->system.admin_keys[0].ends_with(" new"));
+  ASSERT_EQ(found->system->interfaces.size(), 1U);
+  EXPECT_EQ(found->system->interfaces[0].addresses, std::vector<std::string>{"192.0.2.2/24"});
+  ASSERT_EQ(found->system->admin_keys.size(), 1U);
+  EXPECT_TRUE(found->system->admin_keys[0].ends_with(" new"));
   EXPECT_TRUE(text.starts_with(kListener));
 }
 
@@ -36,8 +36,8 @@ TEST(OnOtherMachine, a_machine_without_settings_takes_none_of_the_former_one) {
   const auto found = settings::parse(text, "posthouse").settings;
   ASSERT_TRUE(found) << text;
   EXPECT_EQ(found->node.name, "fra");
-  EXPECT_TRUE(found->system.interfaces.empty());
-  EXPECT_TRUE(found->system.admin_keys.empty());
+  EXPECT_TRUE(found->system->interfaces.empty());
+  EXPECT_TRUE(found->system->admin_keys.empty());
 }
 
 TEST(OnOtherMachine, two_configurations_without_the_table_stay_valid) {

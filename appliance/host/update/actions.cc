@@ -96,11 +96,9 @@ HelperAnswer update(const OpenMachine& open, HelperRequest& request, const host:
   const bool downgrade = request.flag("allow_downgrade") && compare_versions(version, open.machine.version) < 0;
   const HelperAnswer effects = downgrade ? preview(version) : HelperAnswer{};
   if (effects.exit != 0) return unreadable(effects, version);
-  const json::value* resume = request.arguments.if_contains("resume_bytes");
-  const int64_t bytes = resume && resume->is_int64() ? std::max<int64_t>(resume->get_int64(), 0) : 0;
   auto copies = read_copies(body_of(request), header->manifest);
   if (!copies) return answer_of(copies.error());
-  const auto present = static_cast<uint64_t>(bytes);
+  const auto present = static_cast<uint64_t>(number_field(request.arguments, "resume_bytes"));
   const ReadBytes payload = assemble(std::move(*copies), running_base(open.machine), present, body_of(request));
   auto installed = install_update(open.machine, *header, options_of(request), present, payload, progress);
   if (!installed) return answer_of(installed.error());
