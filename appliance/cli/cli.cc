@@ -117,6 +117,7 @@ namespace {
 Result<> wait_for_data_disk(settings::Settings settings, Error why, Supervisor& supervisor) {
   settings.api.socket = io::api_socket_to_serve(settings);
   log_configure(settings.log.level, host::journald_reads_stderr());
+  io::link_api_socket(settings);
   WaitingStart waiting(settings);
   PH_TRY(waiting.listen());
   supervisor.started();

@@ -49,7 +49,7 @@ class Site:
         self.machine.arguments = CONTROLLER + (drive if with_disk else [])
         self.machine.start()
         self.admin.wait(LIMIT)
-        self.until(self.status, "the node")
+        self.until(lambda: "alarms" in self.status(), "the node")
 
     def plug_in(self):
         self.machine.monitor(f"drive_add 0 if=none,id=data,format=raw,file={self.disk}", "device_add scsi-hd,bus=scsi.0,drive=data")
