@@ -135,8 +135,7 @@ def test_the_datacenter_moves_to_a_data_disk_through_a_power_cut(site, press):
         press.wait_for_more()
         fra.power_cut()
         fra.start().wait_for_ssh()
-    status = site.ask("fra", "status")
-    assert status["node_id"] == node_id and status["disk"]["free_bytes"] > 90 << 30
+    assert site.ask("fra", "status")["node_id"] == node_id and "on a data disk already" in site.attempt(f"{move} 2>&1").stdout
     press.check_each_once()
 
 
