@@ -6,7 +6,7 @@ import pytest
 
 from harness.machines import site  # noqa: F401
 from harness.recipes import Recipe
-from harness.restricted_login import ANNA, BERT, CONFIG, Appliance
+from harness.restricted_login import ANNA, BERT, CONFIG, STATE, Appliance
 from harness.waiting import wait_until
 
 SETUP = "fleet setup --names 'shop-*' --address fra.example:3706"
@@ -186,3 +186,13 @@ def test_only_a_directory_that_a_change_adds_is_refused(site):  # noqa: F811
             assert gw.refused(f"config {verb} < next.toml", 2).count(complaint) == 1
     gw.apply(base + TILL_FILES, flags="--no-confirm --force")
     gw.apply(base + TILL_FILES + '[log]\nlevel = "debug"\n')
+
+
+def test_a_node_without_its_data_disk_answers_with_the_alarm_and_stores_nothing(site):  # noqa: F811
+    """The old copy is erased, so the directory has no link to the socket from an earlier start."""
+    gw = flash(site, "gw")
+    gw.machine.run(f"systemctl stop posthouse; find /var/lib/posthouse -mindepth 1 -delete; mkdir {STATE}/data-disk; "
+                   f"echo 1 > {STATE}/data-disk/uuid; systemctl start posthouse")
+    wait_until(lambda: [alarm["code"] for alarm in gw.status().get("alarms", [])] == ["data_disk_missing"], 30, lambda: str(gw.status()))
+    assert "data disk" in gw.refused("config apply --no-confirm < /etc/posthouse/posthouse.toml", 1)
+    assert gw.machine.run("find /var/lib/posthouse -type f") == ""
