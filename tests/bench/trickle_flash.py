@@ -35,7 +35,7 @@ def fill_journal(disk):
     raise AssertionError("the journal is not reused; measure with --fresh")
 
 
-def posthouse(asked, rig, sender, role="edge", up=True, rate=RATE):
+def posthouse(asked, rig, sender, role="edge", up=True, rate=RATE, devices=systems.devices):
     """Measures the disk of the node with that role."""
     examples, disks = Examples(rig, asked.examples), {role: rig.flash(role)}
     far = [examples.node("datacenter", "fra-1", disk=disks.get("datacenter"))]
@@ -46,7 +46,7 @@ def posthouse(asked, rig, sender, role="edge", up=True, rate=RATE):
     edge = examples.node("edge", "edge-17", far[-1:], disks.get("edge"), input=SYSLOG).start()
     if not asked.fresh:
         fill_journal(disks[role])
-    readings = Readings(SENDERS[sender](edge) if rate == RATE else systems.devices(DEVICES), SIZE)
+    readings = Readings(SENDERS[sender](edge) if rate == RATE else devices(DEVICES), SIZE)
     figures = measure(asked, disks[role], functools.partial(readings.run, rate))
     if not up:
         examples.start_far(*far)
@@ -90,6 +90,8 @@ ROWS = {
        for sender in ("QoS 0", "QoS 1") for role in ("relay", "datacenter")},
     **{f"QoS 1, {rate} a second, at the {role}": functools.partial(posthouse, sender="QoS 1", role=role, rate=rate)
        for rate in (100, 1000) for role in ("edge", "relay", "datacenter")},
+    "QoS 1, 1000 a second, devices that wait":
+        functools.partial(posthouse, sender="QoS 1", rate=1000, devices=systems.waiting_devices),
 }
 PEERS = {"rsyslog, disk queue without syncs": functools.partial(rsyslog, sync=False),
          "rsyslog, synced disk queue": functools.partial(rsyslog, sync=True), "one synced page for each event": synced_page}

@@ -2,9 +2,11 @@
 import contextlib
 import itertools
 import json
+import queue
 import random
 import re
 import socket
+import threading
 import time
 import tomllib
 
@@ -54,7 +56,7 @@ def publisher(qos):
 
 
 def devices(count):
-    """Devices that take turns to publish with QoS 1. As with most client libraries, none waits for its PUBACK."""
+    """Devices that take turns to publish with QoS 1. None waits for its PUBACK."""
     clients = [Session(MQTT_PORT, f"cooler-{number}", clean=True) for number in range(100, 100 + count)]
     for client in clients:
         client.socket.setblocking(False)
@@ -66,6 +68,18 @@ def devices(count):
             client.socket.recv(65536)
         client.send(wire.publish(client.v, TOPIC, payload, 1, client.new_id() % 65535 + 1))
     return send
+
+
+def waiting_devices(count):
+    """Devices that take turns, and wait for each PUBACK. The row fails if one is 20 messages behind its turns."""
+    def publish(client, due):
+        while True:
+            client.publish(TOPIC, due.get(), 1)
+    queues = [queue.Queue(20) for _ in range(count)]
+    for number, due in enumerate(queues):
+        threading.Thread(target=publish, args=(Session(MQTT_PORT, f"cooler-{100 + number}", clean=True), due), daemon=True).start()
+    turns = itertools.cycle(queues)
+    return lambda payload: next(turns).put_nowait(payload)
 
 
 def syslog_sender():
