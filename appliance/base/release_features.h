@@ -21,6 +21,7 @@ enum class ReleaseFeature : uint8_t {
   retention_of_unconfirmed,
   chained_checkpoints,
   context_in_limits,
+  data_disk,
 };
 
 struct ReleaseFeatureRow {
@@ -45,6 +46,7 @@ inline constexpr ReleaseFeatureRow kReleaseFeatures[] = {
      "from its next start, a relay notices a restore of its disk or memory by all events that it has sent"},
     {ReleaseFeature::context_in_limits, DataLevel::v0_5_0,
      "retain_size and quota also count the context of stored events"},
+    {ReleaseFeature::data_disk, DataLevel::v0_5_0, "an appliance can move its data to a second disk"},
 };
 
 constexpr const ReleaseFeatureRow& feature_row(ReleaseFeature feature) {

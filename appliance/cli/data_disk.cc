@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <memory>
 
+#include "base/release_features.h"
 #include "cli/cli.h"
 #include "cli/helper.h"
 #include "cli/install.h"
@@ -27,8 +28,8 @@ constexpr size_t kRecoveryKeyInputMax = 1024;
 Result<> check_data_can_move() {
   if (host::has_data_disk()) return fail(kDataNotMoved, "the data are on a data disk already; enlarge that disk");
   PH_ASSIGN(const DataLevel level, io::read_data_level(io::store_directory(host::configured_data_dir())));
-  if (level >= DataLevel::v0_5_0) return {};
-  return fail(kDataNotMoved, "run `posthouse upgrade finalize` first: release 0.4.0 would not find a data disk");
+  if (level_has(level, ReleaseFeature::data_disk)) return {};
+  return fail(kDataNotMoved, "run `posthouse upgrade finalize` first: the previous release would not find a data disk");
 }
 
 /// Returns when the move is decided. The lock of the revisions must be held.

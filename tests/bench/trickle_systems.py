@@ -77,7 +77,8 @@ def waiting_devices(count):
             client.publish(TOPIC, due.get(), 1)
     queues = [queue.Queue(20) for _ in range(count)]
     for number, due in enumerate(queues):
-        threading.Thread(target=publish, args=(Session(MQTT_PORT, f"cooler-{100 + number}", clean=True), due), daemon=True).start()
+        threading.Thread(target=publish, args=(Session(MQTT_PORT, f"cooler-{100 + number}", clean=True), due),
+                         daemon=True).start()
     turns = itertools.cycle(queues)
     return lambda payload: next(turns).put_nowait(payload)
 

@@ -182,7 +182,8 @@ def test_an_import_with_a_refused_rule_adds_none(gateway, users_before):  # noqa
     node = gateway({"authz": {"no_match": "deny"}})
     before = must(node, "acl", "list")
     done = run(node, "acl", "import", "-",
-               text="".join(f"user a{number}\ntopic read a\n" for number in range(users_before)) + "user bob\ntopic deny secret/*\n")
+               text="".join(f"user a{number}\ntopic read a\n" for number in range(users_before))
+               + "user bob\ntopic deny secret/*\n")
     assert done.returncode != 0 and "no rule was imported" in done.stderr, done
     assert must(node, "acl", "list") == before
 

@@ -193,6 +193,7 @@ def test_a_node_without_its_data_disk_answers_with_the_alarm_and_stores_nothing(
     gw = flash(site, "gw")
     gw.machine.run(f"systemctl stop posthouse; find /var/lib/posthouse -mindepth 1 -delete; mkdir {STATE}/data-disk; "
                    f"echo 1 > {STATE}/data-disk/uuid; systemctl start posthouse")
-    wait_until(lambda: [alarm["code"] for alarm in gw.status().get("alarms", [])] == ["data_disk_missing"], 30, lambda: str(gw.status()))
+    wait_until(lambda: [alarm["code"] for alarm in gw.status().get("alarms", [])] == ["data_disk_missing"], 30,
+               lambda: str(gw.status()))
     assert "data disk" in gw.refused("config apply --no-confirm < /etc/posthouse/posthouse.toml", 1)
     assert gw.machine.run("find /var/lib/posthouse -type f") == ""

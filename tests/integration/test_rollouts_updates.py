@@ -115,7 +115,8 @@ def test_diff_writes_what_the_older_file_lacks_and_refuses_bad_files(shops, rng)
 
     assert 100_000 < len(diff().stdout) < 130_000
     whole = new.read_bytes()
-    for content, error in ((whole[:-1], "ends early"), (whole[:-1] + bytes([whole[-1] ^ 1]), "is damaged"), (b"text", "not an update")):
+    for content, error in ((whole[:-1], "ends early"), (whole[:-1] + bytes([whole[-1] ^ 1]), "is damaged"),
+                           (b"text", "not an update")):
         new.write_bytes(content)
         done = diff()
         assert (done.returncode, done.stdout) == (1, b"") and re.search(f"new.update.* {error}", done.stderr.decode())

@@ -3,7 +3,8 @@ import re
 
 # The help leaves these verbs out.
 HIDDEN_VERBS = {"": ["manual", "commands", "completion", "helper", "ssh", "firstboot", "health", "console", "journal"],
-                "completion": ["bash"], "spool": ["dead-letter"], "system": ["open-data", "follow-members", "save-clock", "follow-clock"]}
+                "completion": ["bash"], "spool": ["dead-letter"],
+                "system": ["open-data", "follow-members", "save-clock", "follow-clock"]}
 # An option in the help of CLI11. Version 2.1 prints a default as `=VALUE`, later versions as ` [VALUE]`.
 OPTION = re.compile(r"^  (?P<names>[\w,-]+)(?P<value> (?:TEXT|U?INT|FLOAT)(?::\{(?P<choices>[^}]*)\}|:\w+ in \[[^\]]*\])?"
                     r"(?:(?:=| \[)(?P<default>[^\s\]]+)\]?)?)?(?P<many> \.\.\.)?(?P<required> REQUIRED)?", re.M)

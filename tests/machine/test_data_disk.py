@@ -52,7 +52,8 @@ class Site:
         self.until(lambda: "alarms" in self.status(), "the node")
 
     def plug_in(self):
-        self.machine.monitor(f"drive_add 0 if=none,id=data,format=raw,file={self.disk}", "device_add scsi-hd,bus=scsi.0,drive=data")
+        self.machine.monitor(f"drive_add 0 if=none,id=data,format=raw,file={self.disk}",
+                             "device_add scsi-hd,bus=scsi.0,drive=data")
 
     def status(self):
         return json.loads(self.admin.run("status", "--json").stdout or "{}")
@@ -61,7 +62,8 @@ class Site:
         return "".join(alarm["text"] for alarm in self.status().get("alarms", []) if alarm["code"] == "data_disk_missing")
 
     def client(self, program, *words, text=""):
-        return subprocess.run([program, "-h", "127.0.0.1", "-p", str(self.machine.ports[1883]), "-q", "1", "-t", "orders", *words],
+        return subprocess.run([program, "-h", "127.0.0.1", "-p", str(self.machine.ports[1883]), "-q", "1", "-t", "orders",
+                               *words],
                               input=text, stdout=subprocess.PIPE, text=True, check=True, timeout=LIMIT).stdout
 
     def subscribe(self, *words):
@@ -82,7 +84,8 @@ class Site:
         return self.machine.run("mountpoint --quiet /var/lib/posthouse && echo yes", check=False) == "yes"
 
     def wrap(self, program, script):
-        """Until the next boot, the machine runs a script instead of a program. `real` is that program, and `halt` never returns."""
+        """Until the next boot, the machine runs a script instead of a program.
+        `real` is that program, and `halt` never returns."""
         real = f"/run/real/{os.path.basename(program)}"
         self.machine.run(f"""set -e; path=$(readlink -f $(command -v {program})); mkdir -p /run/real; cp $path {real}
 cat >{real}.sh <<'END'
@@ -127,7 +130,8 @@ def site(new_machine, tmp_path_factory, key):
 
 def test_a_disk_with_data_and_the_system_disk_are_refused(site):
     site.machine.run("echo data | dd of=/dev/sda conv=fsync")
-    for words, reason in ((["sda"], "--yes overwrites"), (["vda", "--yes"], "holds the running system"), (["sdz"], "no disk named")):
+    for words, reason in ((["sda"], "--yes overwrites"), (["vda", "--yes"], "holds the running system"),
+                          (["sdz"], "no disk named")):
         refused = site.admin.run("system", "data-disk", *words)
         assert refused.returncode and reason in refused.stdout + refused.stderr, refused
     assert site.machine.run("head -c4 /dev/sda") == "data"

@@ -14,7 +14,8 @@ bind = "[::]:1883"
 tls = false
 allow_anonymous = true
 """
-ALLOWED = {"guest-sync", "guest-sync-delimited", "guest-ping", "guest-info", "guest-network-get-interfaces", "guest-fsfreeze-status",
+ALLOWED = {"guest-sync", "guest-sync-delimited", "guest-ping", "guest-info", "guest-network-get-interfaces",
+           "guest-fsfreeze-status",
            "guest-fsfreeze-freeze", "guest-fsfreeze-freeze-list", "guest-fsfreeze-thaw", "guest-shutdown"}
 
 
@@ -23,7 +24,8 @@ def machine(new_machine, tmp_path_factory):
     settings = tmp_path_factory.mktemp("settings") / "posthouse.toml"
     settings.write_text(CONFIGURATION)
     made = new_machine(files=[settings], ports={1883: free_port()})
-    made.arguments += ["-device", "virtio-serial-pci,id=guest", "-chardev", f"socket,id=agent,path={made.folder}/agent,server=on,wait=off",
+    made.arguments += ["-device", "virtio-serial-pci,id=guest",
+                       "-chardev", f"socket,id=agent,path={made.folder}/agent,server=on,wait=off",
                        "-device", "virtserialport,bus=guest.0,chardev=agent,name=org.qemu.guest_agent.0"]
     made.start().wait_for_mqtt(LIMIT)
     until(made, lambda: made.run("systemctl is-active qemu-guest-agent", check=False) == "active", "the agent")

@@ -143,7 +143,8 @@ def test_the_shop_takes_a_small_update_through_a_power_cut(site, press, update):
     shop, fleet = site.machines["shop-1"], site.folder / "fleet-fra"
     (fleet / "running.update").symlink_to(pathlib.Path(os.environ["PH_IMAGE"]).resolve().with_suffix(".update"))
     (fleet / "new.update").symlink_to(update)
-    site.run("""ssh admin@fra posthouse fleet upload < fleet-fra/new.update; echo 'updates = ["new.update"]' >> fleet-fra/fleet.toml""")
+    site.run("""ssh admin@fra posthouse fleet upload < fleet-fra/new.update""")
+    site.run("""echo 'updates = ["new.update"]' >> fleet-fra/fleet.toml""")
     before = site.wire_bytes("shop-1")
     answer = site.run("posthouse fleet sign fleet-fra | ssh admin@fra posthouse fleet apply")
     stated = float(re.search(rf"download from \S+ to {VERSION} \(x86-64\): ([\d.]+) MB", answer)[1]) * 1e6
@@ -151,7 +152,8 @@ def test_the_shop_takes_a_small_update_through_a_power_cut(site, press, update):
         wait_until(lambda: site.wire_bytes("shop-1") - before > stated / 2, LIMIT, "half of the download", step=0.2)
         shop.power_cut()
         shop.start()
-        wait_until(lambda: re.search(f"^{VERSION} +good +running", site.attempt("ssh admin@shop-1 posthouse image list").stdout, re.M),
+        wait_until(lambda: re.search(f"^{VERSION} +good +running",
+                             site.attempt("ssh admin@shop-1 posthouse image list").stdout, re.M),
                    2 * LIMIT, lambda: str(site.ask("fra", "fleet status gateways")), step=20)
         press.wait_for_more()
     print(f"{stated:.0f} bytes stated; {site.wire_bytes('shop-1') - before} on the wire, with the device, the journal and SSH")

@@ -72,7 +72,8 @@ def download(admin, web, update):
 def test_a_download_is_small_and_continues_after_a_power_cut(admin, web, update):
     machine, old = admin.machine, running(admin.machine)
     web.limit = 4 * CHUNK
-    with subprocess.Popen(download(admin, web, update), stderr=subprocess.PIPE, text=True) as first, contextlib.ExitStack() as stack:
+    with subprocess.Popen(download(admin, web, update), stderr=subprocess.PIPE, text=True) as first, \
+            contextlib.ExitStack() as stack:
         stack.callback(first.kill)
         stated = float(re.search(r"transferring (\S+) MB", first.stderr.readline())[1]) * 1e6
         machine.wait(web.stalled.is_set, "a part of the download", machine.seconds() + LIMIT)

@@ -4,14 +4,11 @@
 
 #include <algorithm>
 
-#include "base/ascii.h"
-#include "base/base64.h"
 #include "base/coding.h"
 #include "base/counted.h"
 #include "base/limits.h"
 #include "base/log.h"
 #include "base/mask.h"
-#include "base/saved_text.h"
 #include "codec/event/source.h"
 #include "core/intake/block_gate.h"
 #include "core/security/password.h"
@@ -42,17 +39,6 @@ std::string denial(const Admission& admission) {
 void set_source(Lines& lines, const http::Exchange& exchange, const Admission& admission) {
   lines.source = event::encode_source({.peer = event::without_port(exchange.peer().address)});
   if (admission.filter) lines.source = intake::masked_source(*admission.filter, lines.source);
-}
-
-/// Returns a bearer token, or the password of Basic authentication; empty if the request has neither.
-std::string presented_secret(const http::Request& request) {
-  const ByteView field = request.fields.single("Authorization");
-  const size_t space = std::min(field.find(' '), field.size());
-  const std::string scheme = ascii_lower(field.substr(0, space));
-  const ByteView value = without_blanks(field.substr(space));
-  if (scheme == "bearer") return std::string(value);
-  const std::string login = scheme == "basic" ? security::base64_decode(value).value_or("") : "";
-  return login.contains(':') ? std::string(without_blanks(ByteView(login).substr(login.find(':') + 1))) : "";
 }
 
 std::string sender_of(const http::Exchange& exchange) {
@@ -93,7 +79,7 @@ Result<std::unique_ptr<LineServer>> RequestServer::open(const LineServerContext&
 
 RequestServer::RequestServer(const LineServerContext& context, std::unique_ptr<BodyReader> reader)
     : settings_(context.settings),
-      material_(context.material),
+      tokens_(context),
       gate_(context.gate),
       loop_(context.loop),
       committer_(context.committer),
@@ -106,14 +92,10 @@ RequestServer::RequestServer(const LineServerContext& context, std::unique_ptr<B
       server_(
           context.loop, router_,
           [this](const http::Request& request, const port::Peer& peer, const std::function<void(http::Caller)>& done) {
-            const settings::InputToken* token = token_of(request);
+            const settings::InputToken* token = tokens_.find(request);
             done({http::Role::administrator, token ? token->name : peer.certificate_name});
           },
           server_options()) {
-  for (const settings::InputToken& token : settings_.tokens)
-    if (const auto secret = material_.secrets.find(token.name);
-        secret != material_.secrets.end() && !secret->second.empty())
-      tokens_.emplace(crypto_.digest(port::Hash::sha256, secret->second), &token);
   router_.add({.method = "POST",
                .path = reader_->path(),
                .handler = std::bind_front(&RequestServer::arrive, this),
@@ -137,21 +119,15 @@ http::ServerOptions RequestServer::server_options() {
               }};
 }
 
-const settings::InputToken* RequestServer::token_of(const http::Request& request) const {
-  if (tokens_.empty()) return nullptr;
-  const auto found = tokens_.find(crypto_.digest(port::Hash::sha256, presented_secret(request)));
-  return found == tokens_.end() ? nullptr : found->second;
-}
-
 std::optional<http::Response> RequestServer::screen(const http::Request& request, const port::Peer& peer) {
   const auto refuse_sender = [&](const Refusal& refusal) {
     log_warn("input_sender_refused", {{"input", settings_.name}, {"peer", peer.address}, {"reason", refusal.message}});
     return refuse(request, peer, refusal);
   };
   if (!allowed_.contain(peer.address)) return refuse_sender({403, "FORBIDDEN", std::string(AllowedSenders::kRefusal)});
-  if (!settings_.tokens.empty() && !token_of(request))
+  if (!settings_.tokens.empty() && !tokens_.find(request))
     return refuse_sender({401, "UNAUTHORIZED", "the token is missing or wrong"});
-  if (material_.lost_tokens)
+  if (tokens_.are_lost())
     return refuse_sender(
         {401, "UNAUTHORIZED", "the input has no token any more; add one, or set `allow_anonymous = true` to open it"});
   // Each web page could otherwise send lines to an input on the machine of its visitor.
@@ -330,7 +306,7 @@ void RequestServer::finish(size_t lane, Posted& posted) {
 }
 
 bool RequestServer::forbids(const http::Request& request, const std::string& category) const {
-  const settings::InputToken* token = token_of(request);
+  const settings::InputToken* token = tokens_.find(request);
   return token && !token->categories.empty() &&
          std::ranges::none_of(token->categories, [&](const auto& mask) { return mask_matches(mask, category); });
 }

@@ -25,6 +25,7 @@
 
 #include "service/events/line_server.h"
 #include "service/http/server.h"
+#include "service/http_input/input_tokens.h"
 #include "service/http_input/request_keys.h"
 #include "service/http_input/request_work.h"
 
@@ -82,7 +83,6 @@ class RequestServer final : public LineServer {
   };
 
   http::ServerOptions server_options();
-  const settings::InputToken* token_of(const http::Request& request) const;
   std::optional<http::Response> screen(const http::Request& request, const port::Peer& peer);
   void arrive(const http::ExchangePtr& exchange);
   bool forbids(const http::Request& request, const std::string& category) const;
@@ -106,14 +106,12 @@ class RequestServer final : public LineServer {
   http::Response refuse(const http::Request& request, const port::Peer& peer, const Refusal& refusal);
 
   const settings::LineInput& settings_;
-  const InputMaterial& material_;
+  const InputTokens tokens_;
   LineGate& gate_;
   port::Loop& loop_;
   commit::Committer& committer_;
   const port::Crypto& crypto_;
   const AllowedSenders allowed_;
-  // By the digest of the secret, so the time of a search tells nothing about secrets.
-  std::map<std::string, const settings::InputToken*> tokens_;
   const std::shared_ptr<const BodyReader> reader_;
   const LaneThreads threads_;
   RequestKeys keys_;
