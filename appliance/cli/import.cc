@@ -91,6 +91,13 @@ std::optional<std::string> overruled_topic(std::string_view document, const std:
   return std::nullopt;
 }
 
+size_t count_added_rules(std::string_view document) {
+  size_t out = 0;
+  for_each_object(parse_object_or_empty(document), "data",
+                  [&](const boost::json::object& row) { out += text_field(row, "origin") == "api" ? 1 : 0; });
+  return out;
+}
+
 uint64_t last_rule_id(std::string_view document) {
   uint64_t out = 0;
   for_each_object(parse_object_or_empty(document), "data",
@@ -222,11 +229,13 @@ int import_rules(const NodeOptions& options, const std::string& file) {
   const auto acl = migrate::read_mosquitto_acl(*text);
   if (!acl) return refuse_import(file, acl.error());
   const migrate::ConvertedRules converted = migrate::rules_for_api(*acl);
-  if (converted.rules.size() > security::kRulesMax)
-    return refuse_import(file, {access::errors::full, fmt::format("it has more than {} rules", security::kRulesMax)});
   int code = kDone;
   const auto before = ask_node(options, {.target = std::string(admin::kRulesPath)}, code);
   if (!before) return code;
+  if (const size_t present = count_added_rules(*before); present + converted.rules.size() > security::kRulesMax)
+    return refuse_import(file,
+                         {access::errors::full, fmt::format("its {} and the {} present ones are more than {} rules",
+                                                            converted.rules.size(), present, security::kRulesMax)});
   if (const auto topic = overruled_topic(*before, converted.rules))
     return refuse_import(
         file, {access::errors::invalid, "`deny " + *topic +

@@ -275,6 +275,8 @@ def test_a_long_import_keeps_the_order_of_its_rules(gateway, tmp_path):
     rows = json.loads(cli(node, "acl", "list", "--json"))["data"]
     assert [topic for row in rows if "username" in row for topic in row["topics"]] == topics
     assert ["Not authorized" in pub(node, "last/m7", None, "5", 1, "m", "-i", client)[1] for client in ("m7", "m8")] == [False, True]
+    (tmp_path / "acl").write_text("".join(f"user u{number}\ntopic write a\n" for number in range(99_000)))
+    assert "its 99000 and the 1001 present ones" in cli(node, "acl", "import", str(tmp_path / "acl"), code=2)
 
 
 def test_rules_take_away_a_will_that_they_no_longer_allow(gateway, subscribe):
