@@ -119,6 +119,13 @@ TEST_F(Update, from_a_small_file_needs_its_signature_and_its_intact_base) {
   EXPECT_EQ(slots().other.version(), "");
 }
 
+TEST_F(Update, a_small_file_leads_only_to_a_newer_version) {
+  const std::string older = make_update(), newer = make_update({.version = "1.2.0"});
+  const auto discard = [](ByteView) { return Result<>(); };
+  EXPECT_EQ(write_small_file(newer, older, discard).error().code, install_errors::older);
+  EXPECT_EQ(write_small_file(older, older, discard).error().code, install_errors::older);
+}
+
 TEST_F(Update, accepts_the_second_key) {
   EXPECT_EQ(send(make_update({.key = "second"})).exit, 0);
   expect_installed();

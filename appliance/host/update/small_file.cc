@@ -2,6 +2,7 @@
 
 #include "host/update/install.h"
 #include "host/update/source.h"
+#include "host/update/version.h"
 
 namespace ph::update {
 namespace {
@@ -56,6 +57,9 @@ Result<> write_small_file(const std::string& older, const std::string& newer,
   if (from.architecture != to.architecture)
     return fail(install_errors::wrong_architecture,
                 older + " is for " + from.architecture + ", and " + newer + " for " + to.architecture);
+  if (compare_versions(to.version, from.version) <= 0)
+    return fail(install_errors::older, "version " + to.version + " of the second file is not newer than " +
+                                           from.version + "; name the running version first");
   if (!from.has_index())
     return fail(install_errors::other_base, "version " + from.version + " installs only whole updates");
   PH_TRY(check_chunks(base, older));
