@@ -10,6 +10,7 @@
 #include "cli/cli.h"
 #include "cli/helper.h"
 #include "cli/install.h"
+#include "host/revisions/revert_timer.h"
 #include "host/system/data_disk.h"
 #include "host/system/node_units.h"
 #include "host/update/actions.h"

@@ -79,7 +79,8 @@ class LocalClient final : public port::ConnectionHandler {
 
   Result<> ping() {
     send(mqtt::Pingreq{});
-    return wait_for([&] { return response_.has_value(); }).transform([&] { response_.reset(); });
+    PH_TRY(response());
+    return {};
   }
 
   Result<> subscribe(const std::vector<std::string>& filters, uint8_t qos) {

@@ -73,7 +73,7 @@ class Site {
     if (now_ < synced_at_ + sync_time_) return;
     for (Publisher* p : std::exchange(syncing_, {})) {
       p->pace.on_acknowledged(now_);
-      p->answers.push_back(now_ + p->habit.reaction + p->habit.jitter * random_.below(1000) / 1000);
+      p->answers.emplace_back(now_ + p->habit.reaction + p->habit.jitter * random_.below(1000) / 1000);
     }
     if (now_ < deadline_) return;
     ++syncs;
