@@ -25,7 +25,7 @@ from harness.waiting import patience, wait_until
 
 # Commands that are only parsed. They need a disk, an image, Docker or a cloud, install packages, or erase data.
 ONLY_PARSED = re.compile(r"(?<![\w./-])(docker|kubectl|skopeo|gcloud|az|azcopy|aws|openstack|qm|virt-install|dd|apt|tools/dev|"
-                         r"posthouse (image|reset)) |/install\.sh")
+                         r"posthouse (image|reset|system (unlock-)?data-disk)) |/install\.sh")
 # A configuration with the address of a cloud is checked, and not applied.
 CLOUD = re.compile(r"amazonaws\.com|azure-devices\.net")
 # These commands change nothing, so they are repeated where a reader would wait a moment.
