@@ -153,7 +153,7 @@ def test_the_shop_takes_a_small_update_through_a_power_cut(site, press, update):
         shop.power_cut()
         shop.start()
         wait_until(lambda: re.search(f"^{VERSION} +good +running",
-                             site.attempt("ssh admin@shop-1 posthouse image list").stdout, re.M),
+                                     site.attempt("ssh admin@shop-1 posthouse image list").stdout, re.M),
                    2 * LIMIT, lambda: str(site.ask("fra", "fleet status gateways")), step=20)
         press.wait_for_more()
     print(f"{stated:.0f} bytes stated; {site.wire_bytes('shop-1') - before} on the wire, with the device, the journal and SSH")
