@@ -1,4 +1,5 @@
 """One run at a time reads and confirms as a named consumer."""
+import contextlib
 import signal
 
 from harness.consuming import (batches, command_line, consumer_key, curl, events, next_line, numbered, output, running, start,
@@ -65,8 +66,10 @@ def test_a_read_that_confirms_nothing_runs_beside_the_consumer(net):
     node = start(net)
     store(node, b"a\n")
     reader = curl(node, consumer_key(node, "key", "*"), "/events/clicks?consumer=job&format=lines&follow=true")
-    with running(reader) as over_http, running(command_line(node, "read", *JOB, "--follow", "--format", "lines")) as verb:
-        assert [next_line(over_http), next_line(verb)] == [b"a\n", b"a\n"]
+    with running(reader) as over_http, contextlib.ExitStack() as stack:
+        assert next_line(over_http) == b"a\n"  # the first reader owns the consumer, and a key cannot read an administrator's
+        verb = stack.enter_context(running(command_line(node, "read", *JOB, "--follow", "--format", "lines")))
+        assert next_line(verb) == b"a\n"
         with running(command_line(node, "read", *JOB, "--exec", UNTIL_GO), cwd=node.folder) as consumer:
             assert next_line(consumer) == b"began\n"
             assert unconfirmed(node, "job") == b"a\n"
