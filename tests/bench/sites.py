@@ -1,28 +1,32 @@
-"""tools/dev bench sites: MQTT from publishers at one site to subscribers at another, compared with Mosquitto's bridge.
+"""tools/dev bench sites: MQTT from publishers at one site to subscribers at another, compared with bridges.
 
 QoS 1, 100 bytes, 50 pairs, no TLS. The figure is the CPU time of both servers for each message that a subscriber got.
-posthouse syncs at both sites before it acknowledges; Mosquitto keeps the messages in memory.
+posthouse syncs at both sites before it acknowledges. Mosquitto and FlashMQ (PATH or BENCH_FLASHMQ) keep the messages in
+memory, and have one thread for clients.
 """
 import argparse
 import contextlib
+import functools
 import pathlib
 import statistics
 import subprocess
 
 from harness.client import Session
-from servers import fresh_net, mosquitto
+from servers import Absent, Server, find, fresh_net, mosquitto
 
 TREE = pathlib.Path(__file__).resolve().parents[2]
 
 
-def link(net, stack):
-    far = net.node("far", receiver={"dir": None}, listener=True, routes=[{"name": "all", "to": [{"mqtt": "{topic}"}]}]).start()
-    near = net.node("near", listener=True, upstreams={"far": [far.link]},
-                    routes=[{"name": "load", "topics": ["load/#"], "to": ["far"]}]).start()
+def link(net, stack, workers=1):
+    """`workers`: 0 is the default, one for each core."""
+    common = {"listener": True, "broker": {"workers": workers}}
+    far = net.node("far", receiver={"dir": None}, routes=[{"name": "all", "to": [{"mqtt": "{topic}"}]}], **common).start()
+    near = net.node("near", upstreams={"far": [far.link]}, routes=[{"name": "load", "topics": ["load/#"], "to": ["far"]}],
+                    **common).start()
     return [(one.mqtt_port, one.pid) for one in (near, far)]
 
 
-def bridge(net, stack):
+def mosquitto_bridge(net, stack):
     """With its default queue of 1,000 messages, Mosquitto would be measured by how fast it drops them."""
     def start(name, more=""):
         port = net.ports.take()
@@ -30,6 +34,23 @@ def bridge(net, stack):
         return port, mosquitto(stack, net.folder / name, text).wait_port(port).pid
     far = start("far")
     return [start("near", f"connection far\naddress 127.0.0.1:{far[0]}\ntopic load/# out 1"), far]
+
+
+def flashmq_bridge(net, stack):
+    """FlashMQ drops the messages beyond its limits for a client, so these hold the whole window of the load."""
+    def start(name, more=""):
+        port, folder = net.ports.take(), net.folder / name
+        folder.mkdir()
+        (folder / "conf").write_text(
+            f"allow_anonymous true\nthread_count 1\nlog_file {folder}/flashmq.log\nrlimit_nofile 1024\n"
+            "max_qos_msg_pending_per_client 65000\nmax_qos_bytes_pending_per_client 64000000\n"
+            f"listen {{\n protocol mqtt\n inet_protocol ip4\n inet4_bind_address 127.0.0.1\n port {port}\n tcp_nodelay true\n}}\n{more}")
+        command = [find("flashmq", "BENCH_FLASHMQ"), "--config-file", folder / "conf"]
+        return port, Server(stack, folder / "log", command).wait_port(port).pid
+    far = start("far")
+    near = start("near", f"bridge {{\n address 127.0.0.1\n port {far[0]}\n protocol_version mqtt5\n tcp_nodelay true\n"
+                         " publish load/# 1\n}\n")
+    return [near, far]
 
 
 def measure(asked, system, program, rate):
@@ -56,7 +77,13 @@ def main():
     parser.add_argument("--seconds", type=int, default=5)
     parser.add_argument("--runs", type=int, default=3)
     asked = parser.parse_args()
-    systems = {"posthouse": (link, asked.program), "Mosquitto": (bridge, None)}
+    systems = {"posthouse": (link, asked.program), "all workers": (functools.partial(link, workers=0), asked.program),
+               "Mosquitto": (mosquitto_bridge, None)}
+    try:
+        find("flashmq", "BENCH_FLASHMQ")
+        systems["FlashMQ"] = (flashmq_bridge, None)
+    except Absent as absent:
+        print(absent)
     if asked.beside:
         systems["other build"] = (link, asked.beside)
     for rate in asked.rates:
