@@ -1,4 +1,4 @@
-# Sends the logs of all pods to a receiver. docs/log-trees.md has the commands for the Secret `posthouse-logs-tls`.
+# Sends the logs of all pods to a receiver. docs/agent.md has the commands for the Secret `posthouse-logs-tls`.
 apiVersion: v1
 kind: ConfigMap
 metadata:

@@ -145,7 +145,7 @@ class ContainerLog(TailedFile):
     PART = 16 * 1024  # the runtime splits longer lines
 
     def page(self):
-        return block("log-trees.md", ("agent.directory.format", "cri"))
+        return block("agent.md", ("agent.directory.format", "cri"))
 
     def written(self, event):
         text = event.text.encode()
@@ -158,7 +158,7 @@ class DockerLog(ContainerLog):
     folder, file = "containers", "3f1a/3f1a-json.log"
 
     def page(self):
-        return block("log-trees.md", ("agent.directory.format", "docker"))
+        return block("agent.md", ("agent.directory.format", "docker"))
 
     def written(self, event):
         text, step = event.text + "\n", self.PART // 3

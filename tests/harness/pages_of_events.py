@@ -40,7 +40,7 @@ def agent(reader, site):
     wait_received(fra, "nginx_access", ["GET / 200"])
 
 
-@stage("log-trees.md")
+@stage("agent.md", "Container logs")
 def container_logs(reader, site):
     fra, gw = datacenter(site), reader.on(edge(site))
     gw.write("/var/log/pods/shop_cart-7d9f_1f3a/web/0.log", "2027-01-03T03:40:00.000000000Z stdout F order 17 paid\n")

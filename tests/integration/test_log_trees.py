@@ -1,4 +1,4 @@
-"""[[agent.directory]], container formats and encodings (docs/log-trees.md)."""
+"""[[agent.directory]], container formats and encodings (docs/agent.md)."""
 import json
 import os
 import pathlib
@@ -313,7 +313,7 @@ def test_a_reload_adds_a_tree_and_refuses_one_with_the_nodes_own_files(net, logs
 
 
 def test_the_manuals_example_for_links_makes_no_category_of_a_container_id(net, logs):
-    manual = (pathlib.Path(__file__).resolve().parents[2] / "docs/log-trees.md").read_text()
+    manual = (pathlib.Path(__file__).resolve().parents[2] / "docs/agent.md").read_text()
     example, = (part for part in re.findall(r"```toml\n(.*?)```", manual, re.S) if "/var/log/containers" in part)
     (logs / "containers").mkdir()
     for pod in "ab":

@@ -1,4 +1,4 @@
-"""Each output that can carry a newline gets the original text (docs/agent.md#multiline-events)."""
+"""Each output that can carry a newline gets the original text (docs/reference/tailing.md#multiline-events)."""
 import json
 
 import pytest
