@@ -171,7 +171,7 @@ def buffering(reader, site):
     gw.run(orders)
 
 
-@stage("load-balancing.md")
+@stage("routes.md", "Several receivers")
 def load_balancing(reader, site):
     first, _ = datacenter(site), datacenter(site, "fra-2")
     gw = reader.on(edge(site, upstream="fra"))
