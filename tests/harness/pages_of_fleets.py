@@ -65,7 +65,7 @@ def replace_lsd(reader, site):
     wait_received(far, "clicks", ["new", "other"])
 
 
-@stage("recipes.md", "Replace Mosquitto and its bridge")
+@stage("recipes.md", "Switch over, with a bridge")
 def replace_mosquitto(reader, site):
     gw = reader.here()
     read = headquarters(site, gw, "/etc/mosquitto/hq-ca.crt")

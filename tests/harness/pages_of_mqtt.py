@@ -68,7 +68,7 @@ def clients(reader, site):
     replace_configuration(reader, "origins")
 
 
-@stage("mosquitto.md")
+@stage("recipes.md", "Replace Mosquitto")
 def mosquitto(reader, site):
     gw = reader.here()
     reader.save("acl_file", "/etc/mosquitto/mosquitto.conf")
