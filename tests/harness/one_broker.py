@@ -1,7 +1,7 @@
 """Runs the same seeded clients against one Mosquitto and against three sites, which suffer one fault in each round.
 
 A round publishes before, during and after its fault, waits until everything has arrived, and compares. Only the rows of
-"Differences from one broker" in docs/mirroring.md are allowed. Each place that allows one names it as "Intended"."""
+"Differences from one broker" in docs/reference/mqtt.md are allowed. Each place that allows one names it as "Intended"."""
 import collections
 import itertools
 import time
