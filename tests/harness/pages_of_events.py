@@ -40,7 +40,7 @@ def agent(reader, site):
     wait_received(fra, "nginx_access", ["GET / 200"])
 
 
-@stage("log-trees.md")
+@stage("agent.md", "Container logs")
 def container_logs(reader, site):
     fra, gw = datacenter(site), reader.on(edge(site))
     gw.write("/var/log/pods/shop_cart-7d9f_1f3a/web/0.log", "2027-01-03T03:40:00.000000000Z stdout F order 17 paid\n")
@@ -171,7 +171,7 @@ def buffering(reader, site):
     gw.run(orders)
 
 
-@stage("load-balancing.md")
+@stage("routes.md", "Several receivers")
 def load_balancing(reader, site):
     first, _ = datacenter(site), datacenter(site, "fra-2")
     gw = reader.on(edge(site, upstream="fra"))
