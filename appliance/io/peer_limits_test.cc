@@ -1,4 +1,4 @@
-// Limits that the sockets keep for every protocol: docs/peer_limits.md.
+// Limits that the sockets keep for every protocol: docs/listening.md.
 #include <gtest/gtest.h>
 
 #include <algorithm>

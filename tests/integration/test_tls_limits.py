@@ -1,4 +1,4 @@
-"""Handshakes that are built to use the CPU time of a node (appliance/io/docs/peer_limits.md)."""
+"""Handshakes that are built to use the CPU time of a node (appliance/io/docs/listening.md)."""
 import ssl
 import subprocess
 

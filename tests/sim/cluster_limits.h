@@ -24,7 +24,7 @@ inline constexpr Limit kNoQuorum{"no quorum or required replica", "replica/docs/
                                  "acknowledgements for durable sessions wait"};
 inline constexpr Limit kSilentReplica{"silent replica", "replica/docs/README.md",
                                       "each rule that waits for the disk also waits for them"};
-inline constexpr Limit kFailover{"own failover", "replica/docs/failover.md",
+inline constexpr Limit kFailover{"own failover", "replica/docs/README.md",
                                  "closes (0x89) the connections that have a durable session"};
 inline constexpr Limit kStart{"start", "cluster/docs/retained.md",
                               "starting node accepts clients after its first comparison"};

@@ -45,7 +45,7 @@ struct PlanTrust {
   bool empty() const { return keys.empty() && issuers.empty() && authorities.empty(); }
 };
 
-/// A file that the template names (docs/plan_files.md).
+/// A file that the template names (docs/rollouts.md).
 struct PlanFile {
   std::string name;    // below the operator's directory `files`
   std::string digest;  // of the bytes as they travel

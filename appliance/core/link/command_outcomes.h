@@ -1,4 +1,4 @@
-// The outcomes of commands (docs/command_outcomes.md): the mark by which a gateway recognizes a command in its broker,
+// The outcomes of commands (docs/commands.md): the mark by which a gateway recognizes a command in its broker,
 // the queue in which outcomes wait for the link, and the message that applications get. Pure.
 #pragma once
 

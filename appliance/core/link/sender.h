@@ -16,7 +16,7 @@
 //   offers, also if they belong to different streams.
 // - If a receiver with batches in flight makes no progress for request_timeout, it is disconnected. Progress is an ACK
 //   of accepted events, a RESUMED or a CREDIT. Bytes that its kernel accepts do not count: the kernel of a stopped
-//   process accepts them for hours (docs/progress.md).
+//   process accepts them for hours (docs/heartbeat.md).
 // - Connects are retried with back-off from probe_min to probe_max, with jitter. Only an ACK or RESUMED resets the
 //   back-off, not a TCP connect or HELLO. Otherwise a receiver that closes connections right after HELLO would be
 //   retried at the highest rate.
@@ -105,7 +105,7 @@ struct SenderOptions {
   bool strict_before = false;
   /// Maximum time to wait for an unreachable owner. Its ranges then go elsewhere, counted as rerouted.
   Duration strict_give_up = Duration::max();
-  std::vector<uint32_t> priorities{};  // by source; missing ones are 0 (docs/priority.md)
+  std::vector<uint32_t> priorities{};  // by source; missing ones are 0 (docs/flight.md)
   MovedKeys moved_keys{};              // the last result of take_moved_keys() in an earlier run
 };
 

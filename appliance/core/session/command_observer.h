@@ -1,4 +1,4 @@
-// CommandObserver: learns how commands leave the sessions of a worker (core/link/docs/command_outcomes.md). A command
+// CommandObserver: learns how commands leave the sessions of a worker (core/link/docs/commands.md). A command
 // is a message with Message::command, or any message in the session of a gateway. The broker implements it.
 //
 // The sessions call it in the middle of their work, so it must not call them, and must not route a message.

@@ -1,5 +1,5 @@
 // FilePacker: puts the files that a template names into the plans of one group, on the operator's machine
-// (core/fleet/docs/plan_files.md).
+// (core/fleet/docs/rollouts.md).
 #pragma once
 
 #include <map>

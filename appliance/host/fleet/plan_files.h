@@ -1,4 +1,4 @@
-// The files and secrets of a plan on a manager and on a gateway (core/fleet/docs/plan_files.md).
+// The files and secrets of a plan on a manager and on a gateway (core/fleet/docs/rollouts.md).
 #pragma once
 
 #include <string>

@@ -1,4 +1,4 @@
-// CommandReporter: reports what becomes of commands on one worker (core/link/docs/command_outcomes.md). In a datacenter
+// CommandReporter: reports what becomes of commands on one worker (core/link/docs/commands.md). In a datacenter
 // it publishes the outcomes below $SYS/commands/. At a gateway it hands them to the link that has brought the command.
 // A node can be both. The worker's loop.
 #pragma once

@@ -1,5 +1,5 @@
 // OverdueCommands: drops the commands of one worker when their lifetime ends, also while their gateway or device is
-// away, so that the outcome and the alarm come in time (core/link/docs/command_outcomes.md). The worker's loop.
+// away, so that the outcome and the alarm come in time (core/link/docs/commands.md). The worker's loop.
 //
 // The queues are on disk, and have no index by time. A pass reads one queue, and notes its next expiry. The queue is
 // read again when that is due, or when it has changed. The reading is paced, so a long queue is reported late.

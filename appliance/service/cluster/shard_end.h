@@ -1,4 +1,4 @@
-// ShardEnd: the two ways in which a shard becomes empty (service/replica/docs/failover.md).
+// ShardEnd: the two ways in which a shard becomes empty (service/replica/docs/README.md).
 //
 //   drain     All sessions move to other nodes and all spools are delivered. Then each peer confirms that it has the
 //             empty table and nothing more to send.

@@ -1,5 +1,5 @@
 // StandIn: runs the shard of a failed node on the replica of its journal, until the shard is drained. It is a broker
-// without listeners that starts as the failed node would after a crash (service/replica/docs/failover.md). Journal,
+// without listeners that starts as the failed node would after a crash (service/replica/docs/README.md). Journal,
 // worker and shard all use the hub's loop.
 #pragma once
 

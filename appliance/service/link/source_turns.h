@@ -1,5 +1,5 @@
 // SourceTurns: decides which source of an upstream is pulled next: by priority, and on a metered link only when its
-// batch is due (core/link/docs/priority.md). Event plane's loop.
+// batch is due (core/link/docs/flight.md). Event plane's loop.
 #pragma once
 
 #include <cstdint>

@@ -1,5 +1,5 @@
 // JournalWatch: finds out whether the node can write its journal, and keeps the result in Context::journal_fault. A
-// node that cannot is unready, takes no shard, and asks for its own failover (docs/failover.md).
+// node that cannot is unready, takes no shard, and asks for its own failover (docs/README.md).
 #pragma once
 
 #include "service/replica/context.h"
