@@ -61,19 +61,22 @@ void print_diagnostics(const settings::Outcome& outcome, bool valid) {
   print_json(admin::json_text({{"valid", valid}, {"diagnostics", std::move(rows)}}));
 }
 
-/// Adds a note if an upstream uses Kafka, and this process has loaded a library that can crash the node. As a warning,
-/// it would fail `--deny-warnings` for a file that earlier releases accept, and that no edit can correct.
-void note_kafka_library(settings::Outcome& outcome) {
-  const auto crashes = io::kafka_library_crashes(io::kafka_library_version());
-  if (!crashes || !outcome.settings) return;
+/// If an upstream uses Kafka, adds an error for a library that cannot be loaded, or a note for one that can crash the
+/// node. As a warning, the latter would fail `--deny-warnings` for a file that earlier releases accept, and that no
+/// edit can correct.
+void check_kafka_library(settings::Outcome& outcome) {
+  if (!outcome.settings) return;
   const auto& upstreams = outcome.settings->upstreams;
   const auto kafka = std::ranges::find(upstreams, settings::Protocol::kafka, &settings::Upstream::protocol);
   if (kafka == upstreams.end()) return;
-  // The note is about the file as a whole, and that place is sorted first.
+  const Result<> loaded = io::load_kafka_library();
+  const auto fault = loaded ? io::kafka_library_crashes(io::kafka_library_version()) : loaded.error().detail;
+  if (!fault) return;
+  // The finding is about the file as a whole, and that place is sorted first.
   outcome.diagnostics.insert(outcome.diagnostics.begin(),
-                             {settings::Severity::note,
+                             {loaded ? settings::Severity::note : settings::Severity::error,
                               {},
-                              fmt::format("upstream \"{}\" uses Kafka, and {}", kafka->name, *crashes),
+                              fmt::format("upstream \"{}\" uses Kafka, and {}", kafka->name, *fault),
                               "install librdkafka 2.10 or later, or use the portable archive"});
 }
 
@@ -103,7 +106,7 @@ int check(const CheckOptions& o) {
   const std::string file = file_of(o);
   auto outcome = io::checked_config(file, completed_system);
   if (!outcome) return report_failure(o, outcome.error()), kInvalid;
-  note_kafka_library(*outcome);
+  check_kafka_library(*outcome);
   note_cards(*outcome);
   const settings::Checked checked = settings::to_checked(*outcome, file == "-" ? "(stdin)" : file);
   const bool denied = o.deny_warnings && outcome->warnings() > 0;

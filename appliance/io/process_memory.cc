@@ -53,7 +53,7 @@ int release_loader_tables(dl_phdr_info* object, size_t, void*) {
   return 0;
 }
 
-/// Many libraries run only their constructors: on Debian 13, librdkafka brings curl, GnuTLS and Kerberos to each node.
+/// Many libraries run only their constructors: on Debian 13, librdkafka brings curl, GnuTLS and Kerberos with it.
 /// Two objects have no path here, and stay: the program, with the breakpoints of a debugger, and the vDSO, which an
 /// emulator may keep in anonymous memory.
 int release_library_code(dl_phdr_info* object, size_t, void*) {

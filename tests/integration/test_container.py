@@ -81,7 +81,7 @@ def test_the_image_has_two_programs_and_the_licences_of_its_packages(bundle):
     assert sorted(str(path.relative_to(root)) for path in root.glob("**/*bin/*")) == ["usr/bin/etcd", "usr/bin/posthouse"]
     assert not [path for path in root.rglob("*") if path.lstat().st_mode & 0o6000]
     packages = re.findall(r"^Package: (\S+)", (root / "var/lib/dpkg/status").read_text(), re.M)
-    assert {"etcd-server", "libc6", "libleveldb1d", "ca-certificates"} <= set(packages)
+    assert {"etcd-server", "libc6", "libleveldb1d", "librdkafka1", "ca-certificates"} <= set(packages)
     assert all((root / f"usr/share/doc/{name}/copyright").stat().st_size for name in packages)
     assert (root / "usr/share/common-licenses/Apache-2.0").exists()
     spec = json.loads((bundle / "config.json").read_text())

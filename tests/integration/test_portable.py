@@ -9,7 +9,7 @@ import subprocess
 import sys
 
 from harness import kafka, namespaces, readers, writers
-from harness.appending import append, text_of
+from harness.appending import append, text_of, wait_total
 from harness.containers import TREE, own_root
 from harness.node import binary
 from harness.pki import Pki
@@ -80,6 +80,18 @@ def test_a_listener_speaks_tls_13(net, pki):
         if "PH_PORTABLE" not in os.environ and not library_has_tls_13():
             pytest.skip("this build has no TLS 1.3")
         assert client.version() == "TLSv1.3"
+
+
+def test_the_program_finds_the_library_that_it_loads_for_kafka(net, pki):
+    lines, cluster = [f"line {number}" for number in range(100)], kafka.Cluster()
+    try:
+        edge = net.node("edge", agent={}, routes=[{"name": "all", "to": ["kafka"]}], upstreams=cluster.upstream())
+        append(edge.source_dir / "clicks.log", text_of(lines))
+        edge.start(120)
+        wait_total(edge, "delivered", len(lines), 120)
+        assert cluster.values("clicks") == lines
+    finally:
+        cluster.end()
 
 
 def test_a_node_survives_a_broker_that_lists_the_partitions_of_a_denied_topic(net, pki):

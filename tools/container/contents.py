@@ -77,7 +77,7 @@ def system(root: DebianRoot, posthouse: pathlib.Path) -> Layer:
     used = {package for package in root.stanzas if package.partition(":")[0] in DATA.values()}
     for path in DATA:
         copy(root, path, layer)
-    for path in with_libraries(root, [ETCD, *elf.needed(posthouse)]):
+    for path in with_libraries(root, [ETCD, *elf.needed_by_posthouse(posthouse)]):
         used.add(root.owner(copy(root, path, layer, 0o755)))
     return layer | notices(root, used)
 

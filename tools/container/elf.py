@@ -6,6 +6,7 @@ import subprocess
 
 MACHINES = {62: "x86-64", 183: "arm64"}
 LIBRARY_FOLDERS = {"x86-64": "/usr/lib/x86_64-linux-gnu", "arm64": "/usr/lib/aarch64-linux-gnu"}
+LOADED_AT_FIRST_USE = ["librdkafka.so.1"]  # by posthouse, with dlopen()
 
 
 def architecture(path: pathlib.Path) -> str:
@@ -27,3 +28,9 @@ def needed(path: pathlib.Path) -> list[str]:
     folder = LIBRARY_FOLDERS[architecture(path)]
     return [*re.findall(r"program interpreter: (.+)\]", shown),
             *(f"{folder}/{name}" for name in re.findall(r"\(NEEDED\).*\[(.+)\]", shown))]
+
+
+def needed_by_posthouse(program: pathlib.Path) -> list[str]:
+    """Like needed(), but with the libraries that the program's ELF header does not name."""
+    folder = LIBRARY_FOLDERS[architecture(program)]
+    return [*needed(program), *(f"{folder}/{name}" for name in LOADED_AT_FIRST_USE)]

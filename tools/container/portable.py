@@ -24,8 +24,8 @@ ONLY_FOR_IMAGE = "\nConditionPathExists=/usr/lib/posthouse/appliance\n"  # as in
 
 
 def relocated(program: pathlib.Path) -> bytes:
-    """Returns the program with the archive's loader and libraries. Unlike RUNPATH, RPATH also applies to their libraries.
-    $ORIGIN lets install.sh try the program in another folder, but needs /proc."""
+    """Returns the program with the archive's loader and libraries. Unlike RUNPATH, RPATH also applies to their libraries,
+    and to those that dlopen() brings. $ORIGIN lets install.sh try the program in another folder, but needs /proc."""
     loader = os.path.basename(elf.needed(program)[0])
     with tempfile.NamedTemporaryFile() as changed:
         subprocess.run(["patchelf", "--set-interpreter", f"{HOME}/lib/{loader}", "--force-rpath", "--set-rpath",
@@ -35,7 +35,7 @@ def relocated(program: pathlib.Path) -> bytes:
 
 def files(root: DebianRoot, program: pathlib.Path, licences: Layer) -> Layer:
     """Returns the files below the archive's folder. `licences` are those of the compiled-in code."""
-    libraries = contents.with_libraries(root, elf.needed(program))
+    libraries = contents.with_libraries(root, elf.needed_by_posthouse(program))
     notices = licences | contents.notices(root, set(map(root.owner, libraries.values())))
     contents.copy(root, "/usr/share/common-licenses", notices)
     return {

@@ -1,6 +1,5 @@
 #include "io/kafka/broker_paths.h"
 
-#include <librdkafka/rdkafka.h>
 #include <netdb.h>
 #include <sys/socket.h>
 
@@ -10,6 +9,7 @@
 
 #include "base/path_memory.h"
 #include "io/clock.h"
+#include "io/kafka/functions.h"
 #include "io/resolver.h"
 #include "io/tcp_info.h"
 
@@ -68,9 +68,9 @@ int dial(int socket, const sockaddr* to, int size, const char* /*broker*/, void*
 }  // namespace
 
 void choose_broker_paths(rd_kafka_conf_s* settings) {
-  rd_kafka_conf_set(settings, "broker.address.ttl", "0", nullptr, 0);
-  rd_kafka_conf_set_resolve_cb(settings, resolve);
-  rd_kafka_conf_set_connect_cb(settings, dial);
+  kafka().rd_kafka_conf_set(settings, "broker.address.ttl", "0", nullptr, 0);
+  kafka().rd_kafka_conf_set_resolve_cb(settings, resolve);
+  kafka().rd_kafka_conf_set_connect_cb(settings, dial);
 }
 
 void broker_path_delivered() {

@@ -1,6 +1,5 @@
 #include "io/kafka/client.h"
 
-#include <librdkafka/rdkafka.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -17,6 +16,7 @@
 #include "io/kafka/broker_paths.h"
 #include "io/kafka/connection_chain.h"
 #include "io/kafka/failure_text.h"
+#include "io/kafka/functions.h"
 #include "io/kafka/library.h"
 #include "io/kafka/statistics.h"
 
@@ -33,9 +33,9 @@ constexpr int kRetentionTimeoutMs = 5000;
 constexpr Duration kCreatorLife = 1min;  // as long as a login may take
 
 rd_kafka_headers_t* headers_of(const port::KafkaRecord& record) {
-  rd_kafka_headers_t* const headers = rd_kafka_headers_new(record.context.size() + 2);
+  rd_kafka_headers_t* const headers = kafka().rd_kafka_headers_new(record.context.size() + 2);
   const auto add = [headers](ByteView name, ByteView value) {
-    rd_kafka_header_add(headers, name.data(), std::ssize(name), value.data(), std::ssize(value));
+    kafka().rd_kafka_header_add(headers, name.data(), std::ssize(name), value.data(), std::ssize(value));
   };
   add("posthouse-id", record.id);
   if (record.original_time) add("posthouse-time", to_rfc3339(*record.original_time));
@@ -48,10 +48,11 @@ size_t batch_bytes_of(const rd_kafka_message_t& message) {
   constexpr size_t kRecordRest = 8, kHeaderRest = 2;
   size_t bytes = kRecordRest + message.key_len + message.len, size = 0;
   rd_kafka_headers_t* headers = nullptr;
-  if (rd_kafka_message_headers(&message, &headers) != RD_KAFKA_RESP_ERR_NO_ERROR) return bytes;
+  if (kafka().rd_kafka_message_headers(&message, &headers) != RD_KAFKA_RESP_ERR_NO_ERROR) return bytes;
   const char* name = nullptr;
   const void* value = nullptr;
-  for (size_t i = 0; rd_kafka_header_get_all(headers, i, &name, &value, &size) == RD_KAFKA_RESP_ERR_NO_ERROR; ++i)
+  for (size_t i = 0; kafka().rd_kafka_header_get_all(headers, i, &name, &value, &size) == RD_KAFKA_RESP_ERR_NO_ERROR;
+       ++i)
     bytes += kHeaderRest + ByteView(name).size() + size;
   return bytes;
 }
@@ -86,7 +87,7 @@ Outcome outcome_of(rd_kafka_resp_err_t error) {
 port::KafkaReport report_of(void* tag, rd_kafka_resp_err_t error, bool maybe_stored) {
   if (error == RD_KAFKA_RESP_ERR_NO_ERROR) return {tag};
   // err2str() formats unknown codes in a buffer of the thread.
-  const std::string_view text = rd_kafka_err2str(error);
+  const std::string_view text = kafka().rd_kafka_err2str(error);
   return {tag, outcome_of(error), maybe_stored, text.starts_with("Err-") ? "unknown error" : text};
 }
 
@@ -148,16 +149,17 @@ Properties producer_properties(const port::KafkaOptions& from) {
 
 /// Reads the answer to DescribeConfigs for one topic.
 std::optional<Duration> retention_of(rd_kafka_event_t* event) {
-  if (rd_kafka_event_error(event) != RD_KAFKA_RESP_ERR_NO_ERROR) return std::nullopt;
+  if (kafka().rd_kafka_event_error(event) != RD_KAFKA_RESP_ERR_NO_ERROR) return std::nullopt;
   size_t count = 0;
   const auto** resources =
-      rd_kafka_DescribeConfigs_result_resources(rd_kafka_event_DescribeConfigs_result(event), &count);
+      kafka().rd_kafka_DescribeConfigs_result_resources(kafka().rd_kafka_event_DescribeConfigs_result(event), &count);
   if (count != 1) return std::nullopt;
-  const rd_kafka_ConfigEntry_t** entries = rd_kafka_ConfigResource_configs(resources[0], &count);
+  const rd_kafka_ConfigEntry_t** entries = kafka().rd_kafka_ConfigResource_configs(resources[0], &count);
   std::optional<Duration> out;
   for (size_t i = 0; i < count; ++i) {
-    if (!rd_kafka_ConfigEntry_value(entries[i])) continue;
-    const std::string_view name = rd_kafka_ConfigEntry_name(entries[i]), value = rd_kafka_ConfigEntry_value(entries[i]);
+    if (!kafka().rd_kafka_ConfigEntry_value(entries[i])) continue;
+    const std::string_view name = kafka().rd_kafka_ConfigEntry_name(entries[i]),
+                           value = kafka().rd_kafka_ConfigEntry_value(entries[i]);
     if (name == "cleanup.policy" && !value.contains("delete")) return Duration::max();
     if (name != "retention.ms") continue;
     int64_t ms = -1;
@@ -200,20 +202,72 @@ rd_kafka_resp_err_t note_answer(rd_kafka_t* /*handle*/, int /*socket*/, const ch
 
 /// Makes the library tell `chain` about its connections.
 void watch_connections(rd_kafka_conf_t* settings, ConnectionChain& chain) {
-  rd_kafka_conf_set_opaque(settings, &chain);
+  kafka().rd_kafka_conf_set_opaque(settings, &chain);
   choose_broker_paths(settings);
-  rd_kafka_conf_set_closesocket_cb(settings, [](int socket, void* own) {
+  kafka().rd_kafka_conf_set_closesocket_cb(settings, [](int socket, void* own) {
     static_cast<ConnectionChain*>(own)->closed(broker_of_this_thread());
     broker_path_ended(socket);
     return ::close(socket);
   });
   const auto on_new = [](rd_kafka_t* handle, const rd_kafka_conf_t*, void* own, char*, size_t) {
-    const rd_kafka_resp_err_t error = rd_kafka_interceptor_add_on_thread_start(handle, "chain", note_thread, own);
+    const rd_kafka_resp_err_t error =
+        kafka().rd_kafka_interceptor_add_on_thread_start(handle, "chain", note_thread, own);
     if (error != RD_KAFKA_RESP_ERR_NO_ERROR) return error;
-    return rd_kafka_interceptor_add_on_response_received(handle, "chain", note_answer, own);
+    return kafka().rd_kafka_interceptor_add_on_response_received(handle, "chain", note_answer, own);
   };
-  rd_kafka_conf_interceptor_add_on_new(settings, "chain", on_new, &chain);
+  kafka().rd_kafka_conf_interceptor_add_on_new(settings, "chain", on_new, &chain);
 }
+
+template <typename Work>
+void run_in_background(std::list<std::future<void>>& running, Work work) {
+  running.remove_if([](const std::future<void>& one) { return one.wait_for(0s) == std::future_status::ready; });
+  running.push_back(std::async(std::launch::async, std::move(work)));
+}
+
+/// Stands for a producer while the library is being loaded, and passes all calls to it afterwards. Until then it is
+/// like a producer that has no connection yet. If the library or the producer cannot be opened, it ends with the
+/// reason.
+class AwaitedProducer final : public port::KafkaProducer {
+ public:
+  AwaitedProducer(port::Kafka& client, port::KafkaOptions options, port::KafkaHandler& handler)
+      : client_(client), options_(std::move(options)), handler_(handler) {}
+  ~AwaitedProducer() override { *alive_ = false; }
+
+  void load(port::Loop& loop, std::list<std::future<void>>& background) {
+    run_in_background(background, [this, &loop, alive = alive_] {
+      loop.post([this, alive, loaded = load_kafka_library()] {
+        if (!*alive) return;
+        if (const Result<> opened = loaded ? open() : loaded; !opened) handler_.on_end(opened.error().to_string());
+      });
+    });
+  }
+
+  std::optional<port::KafkaReport> produce(const port::KafkaRecord& record) override {
+    if (producer_) return producer_->produce(record);
+    return port::KafkaReport{record.tag, Outcome::interrupted, false, "librdkafka is not loaded"};
+  }
+  std::optional<int32_t> partition_of(const std::string& topic, ByteView key) override {
+    return producer_ ? producer_->partition_of(topic, key) : std::nullopt;
+  }
+  void recall() override {
+    if (producer_) producer_->recall();
+  }
+  void ask_retention(const std::string& topic) override {
+    producer_ ? producer_->ask_retention(topic) : handler_.on_retention(topic, std::nullopt);
+  }
+
+ private:
+  Result<> open() {
+    PH_ASSIGN(producer_, client_.open(options_, handler_));
+    return {};
+  }
+
+  port::Kafka& client_;
+  const port::KafkaOptions options_;
+  port::KafkaHandler& handler_;
+  std::unique_ptr<port::KafkaProducer> producer_;
+  const std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);
+};
 
 }  // namespace
 
@@ -229,15 +283,17 @@ class KafkaInstance {
   static Result<std::unique_ptr<KafkaInstance>> open(const port::KafkaOptions& options, const Properties& own,
                                                      int events, std::unique_ptr<ConnectionChain> chain = nullptr) {
     std::array<char, 512> fault{};
-    std::unique_ptr<rd_kafka_conf_t, void (*)(rd_kafka_conf_t*)> settings(rd_kafka_conf_new(), rd_kafka_conf_destroy);
+    std::unique_ptr<rd_kafka_conf_t, void (*)(rd_kafka_conf_t*)> settings(kafka().rd_kafka_conf_new(),
+                                                                          kafka().rd_kafka_conf_destroy);
     for (const Properties& properties : {connection_properties(options), own})
       for (const auto& [name, value] : properties)
-        if (rd_kafka_conf_set(settings.get(), name, value.c_str(), fault.data(), fault.size()) != RD_KAFKA_CONF_OK)
+        if (kafka().rd_kafka_conf_set(settings.get(), name, value.c_str(), fault.data(), fault.size()) !=
+            RD_KAFKA_CONF_OK)
           return fail(port::kafka_errors::no_producer, fault.data());
-    rd_kafka_conf_set_events(settings.get(), events);
-    rd_kafka_conf_set_log_cb(settings.get(), nullptr);
+    kafka().rd_kafka_conf_set_events(settings.get(), events);
+    kafka().rd_kafka_conf_set_log_cb(settings.get(), nullptr);
     if (chain) watch_connections(settings.get(), *chain);
-    rd_kafka_t* const handle = rd_kafka_new(RD_KAFKA_PRODUCER, settings.get(), fault.data(), fault.size());
+    rd_kafka_t* const handle = kafka().rd_kafka_new(RD_KAFKA_PRODUCER, settings.get(), fault.data(), fault.size());
     // The instance owns the settings. After a failure, the library has freed their interceptors, and would do so again.
     if (handle || chain) std::ignore = settings.release();
     if (!handle) return fail(port::kafka_errors::no_producer, fault.data());
@@ -245,21 +301,19 @@ class KafkaInstance {
   }
 
   /// Destroys an instance on another thread.
-  static void end(std::unique_ptr<KafkaInstance> instance, std::list<std::future<void>>& ending) {
-    if (!instance) return;
-    ending.remove_if([](const std::future<void>& one) { return one.wait_for(0s) == std::future_status::ready; });
-    ending.push_back(std::async(std::launch::async, [own = std::move(instance)]() mutable { own.reset(); }));
+  static void end(std::unique_ptr<KafkaInstance> instance, std::list<std::future<void>>& background) {
+    if (instance) run_in_background(background, [own = std::move(instance)]() mutable { own.reset(); });
   }
 
   KafkaInstance(rd_kafka_t* handle, std::unique_ptr<ConnectionChain> chain)
-      : chain_(std::move(chain)), handle_(handle), queue_(rd_kafka_queue_get_main(handle)) {}
+      : chain_(std::move(chain)), handle_(handle), queue_(kafka().rd_kafka_queue_get_main(handle)) {}
   KafkaInstance(const KafkaInstance&) = delete;
   KafkaInstance& operator=(const KafkaInstance&) = delete;
   ~KafkaInstance() {
     for (const auto& [name, topic] : topics_)
-      if (topic.handle) rd_kafka_topic_destroy(topic.handle);
-    rd_kafka_queue_destroy(queue_);
-    rd_kafka_destroy(handle_);
+      if (topic.handle) kafka().rd_kafka_topic_destroy(topic.handle);
+    kafka().rd_kafka_queue_destroy(queue_);
+    kafka().rd_kafka_destroy(handle_);
   }
 
   rd_kafka_t* handle() const { return handle_; }
@@ -270,10 +324,10 @@ class KafkaInstance {
   Topic& topic(const std::string& name) {
     const auto [entry, added] = topics_.try_emplace(name);
     if (!added) return entry->second;
-    rd_kafka_topic_conf_t* const settings = rd_kafka_default_topic_conf_dup(handle_);
-    rd_kafka_topic_conf_set_partitioner_cb(settings, partition);
-    rd_kafka_topic_conf_set_opaque(settings, &entry->second);
-    entry->second.handle = rd_kafka_topic_new(handle_, name.c_str(), settings);
+    rd_kafka_topic_conf_t* const settings = kafka().rd_kafka_default_topic_conf_dup(handle_);
+    kafka().rd_kafka_topic_conf_set_partitioner_cb(settings, partition);
+    kafka().rd_kafka_topic_conf_set_opaque(settings, &entry->second);
+    entry->second.handle = kafka().rd_kafka_topic_new(handle_, name.c_str(), settings);
     return entry->second;
   }
 
@@ -282,7 +336,7 @@ class KafkaInstance {
   static int32_t partition(const rd_kafka_topic_t* topic, const void* key, size_t size, int32_t count, void* own,
                            void* tag) {
     static_cast<Topic*>(own)->partitions.store(count, std::memory_order_relaxed);
-    return rd_kafka_msg_partitioner_murmur2_random(topic, key, size, count, own, tag);
+    return kafka().rd_kafka_msg_partitioner_murmur2_random(topic, key, size, count, own, tag);
   }
 
   const std::unique_ptr<ConnectionChain> chain_;
@@ -301,14 +355,14 @@ class KafkaClient::Producer final : public port::KafkaProducer {
         handle_(instance_->handle()),
         queue_(instance_->queue()),
         handler_(handler) {
-    rd_kafka_set_log_queue(handle_, nullptr);
-    rd_kafka_queue_cb_event_enable(
+    kafka().rd_kafka_set_log_queue(handle_, nullptr);
+    kafka().rd_kafka_queue_cb_event_enable(
         queue_, [](rd_kafka_t*, void* self) { static_cast<Producer*>(self)->read_soon(); }, this);
     read_soon();
   }
 
   ~Producer() override {
-    rd_kafka_queue_cb_event_enable(queue_, nullptr, nullptr);  // waits for a running callback
+    kafka().rd_kafka_queue_cb_event_enable(queue_, nullptr, nullptr);  // waits for a running callback
     *alive_ = false;
     recall();
     end(std::move(instance_));
@@ -321,13 +375,13 @@ class KafkaClient::Producer final : public port::KafkaProducer {
     // A value without an address would be null, which deletes its key in a compacted topic.
     char* const value = const_cast<char*>(record.value.empty() ? "" : record.value.data());
     rd_kafka_headers_t* const headers = headers_of(record);
-    const rd_kafka_resp_err_t error = rd_kafka_producev(
+    const rd_kafka_resp_err_t error = kafka().rd_kafka_producev(
         handle_, RD_KAFKA_VTYPE_RKT, topic, RD_KAFKA_VTYPE_MSGFLAGS, RD_KAFKA_MSG_F_COPY, RD_KAFKA_VTYPE_VALUE, value,
         record.value.size(), RD_KAFKA_VTYPE_KEY, record.key.empty() ? nullptr : record.key.data(), record.key.size(),
         RD_KAFKA_VTYPE_HEADERS, headers, RD_KAFKA_VTYPE_TIMESTAMP, int64_t{to_unix_ms(record.time)},
         RD_KAFKA_VTYPE_OPAQUE, record.tag, RD_KAFKA_VTYPE_END);
     if (error == RD_KAFKA_RESP_ERR_NO_ERROR) return std::nullopt;
-    rd_kafka_headers_destroy(headers);  // the library owns them only after a success
+    kafka().rd_kafka_headers_destroy(headers);  // the library owns them only after a success
     if (is_unknown_topic(error)) create(record.topic);
     return report_of(record.tag, error, false);
   }
@@ -336,24 +390,25 @@ class KafkaClient::Producer final : public port::KafkaProducer {
     const KafkaInstance::Topic& topic = instance_->topic(name);
     const int32_t count = topic.partitions.load(std::memory_order_relaxed);
     if (count == 0) return std::nullopt;
-    return rd_kafka_msg_partitioner_murmur2(topic.handle, key.data(), key.size(), count, nullptr, nullptr);
+    return kafka().rd_kafka_msg_partitioner_murmur2(topic.handle, key.data(), key.size(), count, nullptr, nullptr);
   }
 
-  void recall() override { rd_kafka_purge(handle_, RD_KAFKA_PURGE_F_QUEUE | RD_KAFKA_PURGE_F_NON_BLOCKING); }
+  void recall() override { kafka().rd_kafka_purge(handle_, RD_KAFKA_PURGE_F_QUEUE | RD_KAFKA_PURGE_F_NON_BLOCKING); }
 
   void ask_retention(const std::string& topic) override {
-    rd_kafka_ConfigResource_t* resource = rd_kafka_ConfigResource_new(RD_KAFKA_RESOURCE_TOPIC, topic.c_str());
+    rd_kafka_ConfigResource_t* resource = kafka().rd_kafka_ConfigResource_new(RD_KAFKA_RESOURCE_TOPIC, topic.c_str());
     if (!resource) return handler_.on_retention(topic, std::nullopt);
-    rd_kafka_AdminOptions_t* const options = rd_kafka_AdminOptions_new(handle_, RD_KAFKA_ADMIN_OP_DESCRIBECONFIGS);
-    rd_kafka_AdminOptions_set_request_timeout(options, kRetentionTimeoutMs, nullptr, 0);
-    rd_kafka_AdminOptions_set_opaque(options, const_cast<char*>(asked_.insert(topic).first->c_str()));
-    rd_kafka_DescribeConfigs(handle_, &resource, 1, options, queue_);
-    rd_kafka_AdminOptions_destroy(options);
-    rd_kafka_ConfigResource_destroy(resource);
+    rd_kafka_AdminOptions_t* const options =
+        kafka().rd_kafka_AdminOptions_new(handle_, RD_KAFKA_ADMIN_OP_DESCRIBECONFIGS);
+    kafka().rd_kafka_AdminOptions_set_request_timeout(options, kRetentionTimeoutMs, nullptr, 0);
+    kafka().rd_kafka_AdminOptions_set_opaque(options, const_cast<char*>(asked_.insert(topic).first->c_str()));
+    kafka().rd_kafka_DescribeConfigs(handle_, &resource, 1, options, queue_);
+    kafka().rd_kafka_AdminOptions_destroy(options);
+    kafka().rd_kafka_ConfigResource_destroy(resource);
   }
 
  private:
-  void end(std::unique_ptr<KafkaInstance> instance) { KafkaInstance::end(std::move(instance), client_.ending_); }
+  void end(std::unique_ptr<KafkaInstance> instance) { KafkaInstance::end(std::move(instance), client_.background_); }
 
   /// Lets the brokers create a topic, if they are set to. An instance asks about its topics as long as it lives, and
   /// the library permits their creation for all of these requests or for none. The producer itself would therefore
@@ -384,17 +439,17 @@ class KafkaClient::Producer final : public port::KafkaProducer {
 
   void read() {
     for (size_t reports = 0; reports < kReportsPerTurn;) {
-      rd_kafka_event_t* const event = rd_kafka_queue_poll(queue_, 0);
+      rd_kafka_event_t* const event = kafka().rd_kafka_queue_poll(queue_, 0);
       if (!event) return;
       check_chain();
-      const rd_kafka_event_type_t type = rd_kafka_event_type(event);
+      const rd_kafka_event_type_t type = kafka().rd_kafka_event_type(event);
       if (type == RD_KAFKA_EVENT_DR) reports += read_reports(event);
-      if (type == RD_KAFKA_EVENT_STATS) read_state(read_kafka_statistics(rd_kafka_event_stats(event)));
+      if (type == RD_KAFKA_EVENT_STATS) read_state(read_kafka_statistics(kafka().rd_kafka_event_stats(event)));
       if (type == RD_KAFKA_EVENT_ERROR) read_error(event);
       if (type == RD_KAFKA_EVENT_LOG) read_log(event);
       if (type == RD_KAFKA_EVENT_DESCRIBECONFIGS_RESULT)
-        handler_.on_retention(static_cast<const char*>(rd_kafka_event_opaque(event)), retention_of(event));
-      rd_kafka_event_destroy(event);
+        handler_.on_retention(static_cast<const char*>(kafka().rd_kafka_event_opaque(event)), retention_of(event));
+      kafka().rd_kafka_event_destroy(event);
     }
     read_soon();
   }
@@ -412,21 +467,21 @@ class KafkaClient::Producer final : public port::KafkaProducer {
   size_t read_reports(rd_kafka_event_t* event) {
     std::vector<const rd_kafka_message_t*> batch;
     size_t bytes = 0;
-    while (const rd_kafka_message_t* message = rd_kafka_event_message_next(event)) {
+    while (const rd_kafka_message_t* message = kafka().rd_kafka_event_message_next(event)) {
       batch.push_back(message);
       if (message->err != RD_KAFKA_RESP_ERR_NO_ERROR) bytes += batch_bytes_of(*message);
     }
     if (batch.empty()) return 0;
-    const char* const topic = rd_kafka_topic_name(batch.front()->rkt);
+    const char* const topic = kafka().rd_kafka_topic_name(batch.front()->rkt);
     if (is_unknown_topic(batch.front()->err)) create(topic);
     if (creator_ && batch.front()->err == RD_KAFKA_RESP_ERR_NO_ERROR && creating_.contains(topic)) end_creator();
     const bool doubted = batch.front()->err == RD_KAFKA_RESP_ERR_NO_ERROR && instance_->chain().doubts_reports();
     for (const rd_kafka_message_t* message : batch) {
-      const bool maybe_stored = rd_kafka_message_status(message) != RD_KAFKA_MSG_STATUS_NOT_PERSISTED;
+      const bool maybe_stored = kafka().rd_kafka_message_status(message) != RD_KAFKA_MSG_STATUS_NOT_PERSISTED;
       port::KafkaReport report =
           report_of(message->_private, doubted ? RD_KAFKA_RESP_ERR__TRANSPORT : message->err, maybe_stored);
       report.partition = message->partition;
-      report.time = from_unix_ms(rd_kafka_message_timestamp(message, nullptr));
+      report.time = from_unix_ms(kafka().rd_kafka_message_timestamp(message, nullptr));
       report.batch_bytes = bytes;
       report.alone = batch.size() == 1;
       handler_.on_report(report);
@@ -446,18 +501,18 @@ class KafkaClient::Producer final : public port::KafkaProducer {
   }
 
   void read_error(rd_kafka_event_t* event) {
-    if (rd_kafka_event_error(event) == RD_KAFKA_RESP_ERR__ALL_BROKERS_DOWN) return handler_.on_state({});
+    if (kafka().rd_kafka_event_error(event) == RD_KAFKA_RESP_ERR__ALL_BROKERS_DOWN) return handler_.on_state({});
     std::array<char, 512> text{};
-    if (rd_kafka_fatal_error(handle_, text.data(), text.size()) == RD_KAFKA_RESP_ERR_NO_ERROR)
+    if (kafka().rd_kafka_fatal_error(handle_, text.data(), text.size()) == RD_KAFKA_RESP_ERR_NO_ERROR)
       return handler_.on_error(
-          kafka_failure_text(rd_kafka_event_error_string(event), options_, kafka_library_version()));
+          kafka_failure_text(kafka().rd_kafka_event_error_string(event), options_, kafka_library_version()));
     if (!std::exchange(ended_, true)) handler_.on_end(text.data());
   }
 
   void read_log(rd_kafka_event_t* event) {
     const char *facility = nullptr, *entry = nullptr;
     int level = 0;
-    if (rd_kafka_event_log(event, &facility, &entry, &level) != 0 || level <= kLogError) return;
+    if (kafka().rd_kafka_event_log(event, &facility, &entry, &level) != 0 || level <= kLogError) return;
     std::string_view text = entry;
     if (std::string_view(facility) != "FAIL" || is_ordinary_kafka_close(text)) return;
     if (connected_ && text.contains("in state UP")) return;  // the settings are right, and the broker has stopped
@@ -483,10 +538,15 @@ class KafkaClient::Producer final : public port::KafkaProducer {
 
 Result<std::unique_ptr<port::KafkaProducer>> KafkaClient::open(const port::KafkaOptions& options,
                                                                port::KafkaHandler& handler) {
+  if (!kafka_library_loaded()) {
+    auto awaited = std::make_unique<AwaitedProducer>(*this, options, handler);
+    awaited->load(loop_, background_);
+    return awaited;
+  }
   // A watched instance that fails leaks its settings. So one without brokers tries the files and the login first.
   if (options.tls || !options.username.empty()) {
     PH_ASSIGN(std::unique_ptr<KafkaInstance> trial, KafkaInstance::open(options, {{"bootstrap.servers", ""}}, 0));
-    KafkaInstance::end(std::move(trial), ending_);
+    KafkaInstance::end(std::move(trial), background_);
   }
   PH_ASSIGN(std::unique_ptr<KafkaInstance> instance,
             KafkaInstance::open(options, producer_properties(options),

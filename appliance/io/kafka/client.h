@@ -1,5 +1,5 @@
 // KafkaClient: port::Kafka with librdkafka. The library uses OpenSSL for TLS, and has a thread for each broker. Their
-// results wait in a queue, which the loop reads.
+// results wait in a queue, which the loop reads. The first producer loads the library, on another thread.
 #pragma once
 
 #include <future>
@@ -21,8 +21,9 @@ class KafkaClient final : public port::Kafka {
   class Producer;
 
   port::Loop& loop_;
-  // The end of a producer joins its threads, which may wait for a name server. It therefore runs on another thread.
-  std::list<std::future<void>> ending_;
+  // Work that would stall the loop: the load of the library, which reads many files, and the end of a producer, which
+  // joins threads that may wait for a name server.
+  std::list<std::future<void>> background_;
 };
 
 }  // namespace ph::io

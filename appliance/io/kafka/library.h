@@ -1,12 +1,21 @@
-// The version of librdkafka that this process has loaded, and its known crashes, for `posthouse config check`. The
-// Debian packages load the library of their system, so only the running program can report its version.
+// Loads librdkafka at its first use, and knows its version and its crashes. On Debian 13 the library needs 31 others,
+// such as curl, GnuTLS and Kerberos. If the program were linked with it, each command and each node would load them.
+// The Debian packages load the library of their system, so only the running program can report its version.
 #pragma once
 
 #include <cstdint>
 #include <optional>
 #include <string>
 
+#include "base/result.h"
+
 namespace ph::io {
+
+/// Loads the library for the rest of the process, unless that has been done. It reads many files, so an event loop must
+/// not call it. After a failure, the next call tries again. For any thread. Errors: kafka.no_library.
+Result<> load_kafka_library();
+/// Does not wait for a load that is running.
+bool kafka_library_loaded();
 
 /// Returns the loaded version as 0xMMmmrrpp: major, minor, revision, and a pre-release or 0xff.
 uint32_t kafka_library_version();
