@@ -13,6 +13,7 @@ sign_of() {
     libbenchmark-dev) echo header benchmark/benchmark.h ;;
     libcli11-dev) echo header CLI/CLI.hpp ;;
     libcrypt-dev) echo header crypt.h ;;
+    libdeflate-dev) echo header libdeflate.h ;;
     libfmt-dev) echo header fmt/format.h ;;
     libgmock-dev) echo header gmock/gmock.h ;;
     libgtest-dev) echo header gtest/gtest.h ;;

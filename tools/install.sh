@@ -21,7 +21,7 @@ esac
 
 build=(g++ cmake ninja-build pkg-config ccache mold "$boost" libmbedtls-dev libssl-dev libleveldb-dev libsnappy-dev
   libcrypt-dev libtomlplusplus-dev libsystemd-dev libfmt-dev libspdlog-dev libcli11-dev libzstd-dev zlib1g-dev libre2-dev libgtest-dev
-  libgmock-dev libbenchmark-dev libprotozero-dev librdkafka-dev libyaml-dev liblz4-dev libidn-dev)
+  libgmock-dev libbenchmark-dev libprotozero-dev librdkafka-dev libyaml-dev liblz4-dev libidn-dev libdeflate-dev)
 containers=(binutils ca-certificates patchelf python3-yaml skopeo tzdata umoci)
 test=(fdisk python3 python3-pytest python3-paho-mqtt python3-plyvel mosquitto mosquitto-clients prometheus fail2ban faketime
   procps strace openssl haproxy etcd-server iproute2 git groff-base nftables openssh-client systemd dbus-daemon

@@ -1,6 +1,7 @@
 #include "base/compression.h"
 
 #define ZLIB_CONST  // NOLINT(readability-identifier-naming): zlib names it
+#include <libdeflate.h>
 #include <zlib.h>
 #include <zstd.h>
 #include <zstd_errors.h>
@@ -163,9 +164,19 @@ Result<std::string> StreamDecompressor::all(ByteView input, size_t bytes_max) {
   return out;
 }
 
+// libdeflate is faster than zlib, but has no streams.
 std::string gzip(ByteView bytes) {
+  constexpr int kFastestLevel = 1;
+  const std::unique_ptr<libdeflate_compressor, decltype(&libdeflate_free_compressor)> compressor(
+      libdeflate_alloc_compressor(kFastestLevel), &libdeflate_free_compressor);
+  PH_ASSERT(compressor, "libdeflate has its memory");
+  const size_t room = libdeflate_gzip_compress_bound(compressor.get(), bytes.size());
   std::string out;
-  StreamCompressor::make(CompressedFormat::gzip, Z_BEST_SPEED)->append(bytes, true, out);
+  out.resize_and_overwrite(room, [&](char* to, size_t) {
+    return libdeflate_gzip_compress(compressor.get(), bytes.data(), bytes.size(), to, room);
+  });
+  PH_ASSERT(!out.empty(), "the output fits into its bound");
+  out.shrink_to_fit();  // a request would hold the room of its plain body until its answer
   return out;
 }
 

@@ -12,8 +12,8 @@ import roots
 from debian_root import DebianRoot, fields
 from oci import Entry, Layer
 
-LIBRARIES = """libcrypt1 libfmt10 libidn12 libleveldb1d liblz4-1 libmbedtls21 libre2-11 libsnappy1v5 libspdlog1.15 libssl3t64
-libstdc++6 libsystemd0 libtomlplusplus3t64 libyaml-0-2 libzstd1 zlib1g""".split()
+LIBRARIES = """libcrypt1 libdeflate0 libfmt10 libidn12 libleveldb1d liblz4-1 libmbedtls21 libre2-11 libsnappy1v5 libspdlog1.15
+libssl3t64 libstdc++6 libsystemd0 libtomlplusplus3t64 libyaml-0-2 libzstd1 zlib1g""".split()
 # Libraries whose code is in the program: those that are only headers, and those of the dashboard.
 HEADERS = ["libboost1.83-dev", "libcli11-dev", "libprotozero-dev"]
 MODULES = ["preact", "uplot", "vite"]

@@ -21,7 +21,7 @@ file kmod mkosi mtools openssl python3-pefile qemu-user-static reprepro systemd 
 systemd-container systemd-repart systemd-sysv systemd-ukify udev uidmap xz-utils zstd""".split()
 # Without make, GCC optimizes the program at link time on one core.
 COMPILER = "ca-certificates ccache cmake g++ make mold ninja-build pkgconf".split()
-LIBRARIES = """libboost1.83-dev libcli11-dev libcrypt-dev libfmt-dev libidn-dev libleveldb-dev liblz4-dev libmbedtls-dev
+LIBRARIES = """libboost1.83-dev libcli11-dev libcrypt-dev libdeflate-dev libfmt-dev libidn-dev libleveldb-dev liblz4-dev libmbedtls-dev
 librdkafka-dev libre2-dev libsnappy-dev libprotozero-dev libspdlog-dev libssl-dev libsystemd-dev libtomlplusplus-dev libyaml-dev
 libzstd-dev zlib1g-dev""".split()
 
