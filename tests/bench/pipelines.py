@@ -3,11 +3,13 @@ The peer is Fluent Bit, from PATH or BENCH_FLUENT_BIT. README.md has the method.
 import argparse
 import collections
 import contextlib
+import gzip
 import http.server
 import os
 import pathlib
 import re
 import statistics
+import subprocess
 import threading
 
 import beside
@@ -22,10 +24,12 @@ DROPS = ["GET /health", "kube-probe/", r"\bDEBUG\b", r"\bTRACE\b", r"favicon\.ic
 MASKS = [r'password=[^&\s"]+', r"[A-Za-z0-9._%+-]+@[A-Za-z0-9.-]+\.[A-Za-z]{2,}", r"\b\d{1,3}\.\d{1,3}\.\d{1,3}\.\d{1,3}\b",
          r"Bearer [A-Za-z0-9._~+/-]+"]
 
-Row = collections.namedtuple("Row", "source target drops masks", defaults=([], []))
+Row = collections.namedtuple("Row", "source target drops masks compress", defaults=([], [], None))
 ROWS = {
     "plain-http": Row("plain", "http"),
     "plain-envelopes": Row("plain", "envelopes"),
+    "plain-gzip": Row("plain", "envelopes", compress="gzip"),
+    "plain-zstd": Row("plain", "envelopes", compress="zstd"),
     "plain-drops": Row("plain", "envelopes", drops=DROPS),
     "cri-envelopes": Row("cri", "envelopes"),
     "docker-envelopes": Row("docker", "envelopes"),
@@ -50,6 +54,12 @@ Pipeline = collections.namedtuple("Pipeline", "pids arrived read describe")
 Cost = collections.namedtuple("Cost", "microseconds mebibytes")
 
 
+def decompressed(encoding, body):
+    if encoding == "zstd":
+        return subprocess.run(["zstd", "-dc"], input=body, stdout=subprocess.PIPE, check=True).stdout
+    return gzip.decompress(body) if encoding == "gzip" else body
+
+
 def http_sink(stack, target):
     """Returns the port of a server, and a function that returns its request bodies."""
     bodies = []
@@ -58,7 +68,7 @@ def http_sink(stack, target):
         protocol_version = "HTTP/1.1"
 
         def do_POST(self):
-            bodies.append(self.rfile.read(int(self.headers["Content-Length"])))
+            bodies.append(decompressed(self.headers["Content-Encoding"], self.rfile.read(int(self.headers["Content-Length"]))))
             with contextlib.suppress(ConnectionError):  # the run ends with its last line
                 self.send_response_only(204 if target == "loki" else 200)
                 self.send_header("Content-Type", self.headers["Content-Type"])
@@ -91,7 +101,8 @@ def follow(list_files):
 def start_posthouse(stack, net, row):
     if row.target in UPSTREAM_KEYS:
         port, arrived = http_sink(stack, row.target)
-        upstream = {"protocol": "http", "addresses": [f"http://127.0.0.1:{port}/logs"], **UPSTREAM_KEYS[row.target]}
+        upstream = {"protocol": "http", "addresses": [f"http://127.0.0.1:{port}/logs"], "compress": row.compress,
+                    **UPSTREAM_KEYS[row.target]}
     else:
         far = net.receiver(category=[{"match": ["*"], "envelope": row.target == "json-files"}]).start()
         upstream, arrived = [far.link], follow(lambda: readers.chunks(far.events_dir, "app"))
@@ -113,6 +124,8 @@ def start_fluent_bit(stack, net, row):
     if row.target in PEER_OUTPUTS:
         port, arrived = http_sink(stack, row.target)
         plugin, keys = PEER_OUTPUTS[row.target]
+        if row.compress:
+            keys = {**keys, "compress": row.compress}
     else:
         port, arrived = net.ports.take(), follow(lambda: net.folder.glob("far/app"))
         form = {"format": "template", "template": "{log}"} if row.target == "files" else {"format": "plain"}

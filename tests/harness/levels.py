@@ -156,5 +156,9 @@ def address_with_an_interface(tables):
     tables["upstream"][0] |= {"addresses": ["[fe80::1%lo]:3706"], "insecure_plain": True}
 
 
+def zstd_for_http(tables):
+    tables["upstream"][0] |= {"protocol": "http", "addresses": ["http://127.0.0.1:8123/"], "compress": "zstd"}
+
+
 # Changes of a relay's tables that the previous release refuses, although it has their keys.
-NEW_USES = [mask_at_a_relay, escape_of_a_character, address_with_an_interface]
+NEW_USES = [mask_at_a_relay, escape_of_a_character, address_with_an_interface, zstd_for_http]

@@ -1,10 +1,12 @@
 """protocol = "http": events to ClickHouse and to other HTTP servers."""
 import collections
 import http.client
+import subprocess
 import time
 
 import pytest
 from harness import mqtt, writers
+from harness.appending import append, text_of, wait_total
 from harness.clickhouse import ClickHouse
 from harness.http_hook import Hook
 from harness.net import QUICK_AGENT
@@ -37,6 +39,27 @@ def clickhouse(net, tmp_path):
 def edge_to(net, url, **upstream):
     return net.node("edge", agent=QUICK_AGENT, routes=[{"name": "all", "to": ["log"]}],
                     upstreams={"log": {"protocol": "http", "addresses": [url], "batch_interval": "200ms", **upstream}})
+
+
+@pytest.mark.parametrize("compress", ["gzip", "zstd"])
+def test_the_program_of_an_encoding_restores_the_text_of_each_request(net, rng, hooks, compress):
+    """The random lines fill several pieces of output, and the last request has only one line."""
+    posted = []
+
+    def respond(request):
+        posted.append(request)
+        return 200, b""
+
+    edge = edge_to(net, hooks(respond).url("/"), compress=compress, batch_max="256KiB")
+    lines = [f"Zeile {number} über alles" for number in range(30_000)] + [rng.randbytes(300).hex() for _ in range(1000)]
+    append(edge.source_dir / "a.log", text_of(lines))
+    wait_total(edge.start(), "delivered", len(lines))
+    append(edge.source_dir / "a.log", "last\n")
+    wait_total(edge, "delivered", len(lines) + 1)
+    texts = [subprocess.run([compress, "-dc"], input=request.body, capture_output=True, check=True).stdout for request in posted]
+    assert b"".join(texts).decode() == text_of([*lines, "last"])
+    assert {request.headers["Content-Encoding"] for request in posted} == {compress}
+    assert len(posted[0].body) < len(texts[0]) / 4
 
 
 def test_no_event_is_lost_when_clickhouse_and_the_node_are_killed(net, rng, clickhouse, hooks):

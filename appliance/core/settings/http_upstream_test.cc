@@ -51,7 +51,7 @@ TEST(HttpUpstream, that_cannot_work_are_refused) {
       {address + "fields = [\"pod\"]", "plain lines"},
       {address + "format = \"otlp\"\nfields = [\".otlp\"]", "no field"},
       {address + "format = \"loki\"\nlabels = [\"host=x\"]\nfields = [\"host\"]", "already"},
-      {address + "compress = \"zstd\"", "only \"gzip\" or \"none\""},
+      {address + "compress = \"auto\"", "only \"zstd\", \"gzip\" or \"none\""},
       {address + "token = \"a\"\nusername = \"b\"", "both there"},
       {address + "window_max = \"1MiB\"", "is for `protocol"},
   };

@@ -195,7 +195,7 @@ std::vector<Key<Upstream>> link_keys() {
            {"auto", LinkCompress::automatic},
            {"gzip", LinkCompress::gzip}},
           "Compression on the link. auto: up to 1 MiB/s always, and above that while events are waiting and a receiver "
-          "takes less than 32 MiB/s. With protocol = \"lsd\" or \"http\": gzip or, by default, none. With \"kafka\" "
+          "takes less than 32 MiB/s. With protocol = \"lsd\": gzip or, by default, none. With \"http\" and \"kafka\" "
           "also zstd, which is the default of \"s3\"."),
       flag("metered", &Upstream::metered,
            "Trade latency for fewer bytes: events of routes without a `priority` wait up to 30 s for a batch, and "

@@ -40,6 +40,16 @@ bool names_interface(std::string_view configuration) {
   });
 }
 
+bool posts_with_zstd(std::string_view configuration) {
+  const settings::Value root = settings::read_tree(configuration);
+  const settings::Entry* const upstreams = root.find("upstream");
+  return upstreams && std::ranges::any_of(upstreams->value.items, [](const settings::Value& upstream) {
+           const settings::Entry *const protocol = upstream.find("protocol"), *const compress =
+                                                                                  upstream.find("compress");
+           return protocol && compress && protocol->value.text == "http" && compress->value.text == "zstd";
+         });
+}
+
 // tools/lint/formats.py reads the rows, so each member but `used` is a literal.
 constexpr Feature kFeatures[] = {
     {.name = "list of proxies", .since = "0.5.0", .key = "listener.proxies", .restricts_access = true},
@@ -62,6 +72,11 @@ constexpr Feature kFeatures[] = {
      .since = "0.5.0",
      .key = "upstream.answers_with_page",
      .restricts_access = false},
+    {.name = "zstd for an HTTP server",
+     .since = "0.5.0",
+     .key = "upstream.compress",
+     .restricts_access = false,
+     .used = posts_with_zstd},
     {.name = "scope of keep and drop", .since = "0.5.0", .key = "route.drop_scope", .restricts_access = true},
     {.name = "a filter on a route that has only the events of other nodes",
      .since = "0.5.0",

@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "base/compression.h"
 #include "base/log.h"
 #include "base/server_text.h"
 #include "core/http_output/body_size.h"
@@ -18,6 +17,9 @@ namespace {
 constexpr std::string_view kBulkFilter = "filter_path=errors,items.*.status,items.*.error.type,items.*.error.reason";
 constexpr size_t kResponseForEvent = 1024;  // a server may name each event that it refuses
 constexpr int kUnauthorizedShare = 4;       // a pause is this part of the time for which the login has been refused
+constexpr int kZstdLevel = 1;               // the event loop compresses, so speed matters more than size
+
+using Encoding = HttpUpstreamOptions::Encoding;
 
 bool contains_category(const HttpUpstreamOptions& options) {
   const auto found = [](const std::string& text) { return text.find("{category}") != text.npos; };
@@ -68,7 +70,10 @@ std::map<StreamId, uint64_t> HttpUpstream::load(port::KeyedStore& store, const s
 
 Instant HttpUpstream::tend(bool busy) {
   const Instant now = loop.now();
-  if (now - buffers_used_at_ >= kKeepConnection) buffers_.clear();
+  if (now - buffers_used_at_ >= kKeepConnection) {
+    buffers_.clear();
+    zstd_.reset();
+  }
   for (size_t index = 0; index < states_.size(); ++index) {
     State& state = states_[index];
     if (now < state.probe_at) continue;
@@ -144,7 +149,13 @@ Slice HttpUpstream::body_of(Delivery& delivery) {
   buffer->clear();
   delivery.exchange.append_body(*buffer);
   delivery.body_bytes = buffer->size();
-  return options_.gzip ? Slice(gzip(*buffer)) : Slice(buffer, *buffer);
+  if (options_.encoding == Encoding::none) return {buffer, *buffer};
+  if (options_.encoding == Encoding::gzip) return Slice(gzip(*buffer));
+  if (!zstd_) zstd_ = StreamCompressor::make(CompressedFormat::zstd, kZstdLevel);
+  std::string frame;
+  zstd_->reset();
+  zstd_->append(*buffer, true, frame);
+  return Slice(std::move(frame));
 }
 
 http::Request HttpUpstream::head_of(const Delivery& delivery, const std::string& id) const {
@@ -188,7 +199,8 @@ void HttpUpstream::post_next(std::unique_ptr<Delivery> delivery) {
   const size_t index = delivery->server;
   const http::Destination to = way_of(*delivery);
   http::Request request = head_of(*delivery, delivery->exchange.id());
-  if (options_.gzip) request.fields.add("Content-Encoding", "gzip");
+  if (options_.encoding != Encoding::none)
+    request.fields.add("Content-Encoding", options_.encoding == Encoding::gzip ? "gzip" : "zstd");
   Slice body = body_of(*delivery);
   auto answered = [this, index, delivery = std::move(delivery)](const Result<http::Response>& response) mutable {
     --in_flight_;

@@ -11,6 +11,7 @@
 #include <string>
 #include <vector>
 
+#include "base/compression.h"
 #include "core/http_output/distinct_times.h"
 #include "core/http_output/exchange.h"
 #include "core/http_output/size_evidence.h"
@@ -40,7 +41,7 @@ struct HttpUpstreamOptions {
   size_t connections = 1;  // requests at a time. With more than one, events may change their order
   Duration connect_timeout = 1s;
   Duration request_timeout = limits::kRequestTimeout;
-  bool gzip = false;
+  enum class Encoding : uint8_t { none, gzip, zstd } encoding = Encoding::none;  // of bodies
   std::optional<port::Proxy> proxy{};
   std::shared_ptr<IdConflicts> id_conflicts{};  // null, unless the server refuses known ids
   bool answers_with_page = false;
@@ -140,6 +141,7 @@ class HttpUpstream final : public DeliveryProtocol {
   post::DistinctTimes distinct_times_;
   /// The memory of bodies is used again, because page faults cost more than to write a body. One for each connection.
   std::vector<std::shared_ptr<std::string>> buffers_;
+  std::unique_ptr<StreamCompressor> zstd_;  // lives as long as the buffers, for the same reason
   Instant buffers_used_at_{};
   std::string discard_reason_;  // of the last partial success
   HttpUpstreamStats stats_;

@@ -445,7 +445,7 @@ TEST_F(HttpUpstreamTest, a_server_that_refuses_everything_keeps_its_events) {
 TEST_F(HttpUpstreamTest, sends_again_only_the_documents_that_elasticsearch_did_not_store) {
   PostServer server(network, kFirstServer);
   options.body = {post::Format::elasticsearch, "here", {}};
-  options.gzip = true;
+  options.encoding = HttpUpstreamOptions::Encoding::gzip;
   server.respond = [&server](const http::Request&) {
     if (server.requests.size() > 1)
       return http::Response{.body = R"({"errors":true,"items":[{"create":{"status":409}}]})"};

@@ -86,7 +86,8 @@ Result<HttpUpstreamOptions> http_upstream_options(const settings::Settings& sett
   out.proxy = proxy_of(from);
   out.request_timeout = from.request_timeout;
   out.answers_with_page = from.http->answers_with_page;
-  out.gzip = from.compress == settings::LinkCompress::gzip;
+  if (from.compress == settings::LinkCompress::gzip) out.encoding = HttpUpstreamOptions::Encoding::gzip;
+  if (from.compress == settings::LinkCompress::zstd) out.encoding = HttpUpstreamOptions::Encoding::zstd;
   return out;
 }
 
