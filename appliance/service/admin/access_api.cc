@@ -310,19 +310,20 @@ void AccessApi::list_users(const http::ExchangePtr& exchange) {
     if ((!part || id.contains(*part)) && (!superuser || user.superuser == (*superuser == "true")))
       data.push_back(row_json(kUserColumns, {id, user, origin}));
   };
-  for (const auto& [id, user] : store_.users()) add(id, user, "api");
+  store_.visit_added_users([&](const std::string& id, const User& user) { add(id, user, "api"); });
   for (const auto& [id, user] : store_.configured().users)
-    if (!store_.users().contains(id)) add(id, user, "config");
+    if (!store_.added_user(id)) add(id, user, "config");
   respond_rows(exchange, std::move(data));
 }
 
 void AccessApi::show_user(const http::ExchangePtr& exchange) {
   const std::string& name = exchange->parameter("name");
-  const bool added = store_.users().contains(name);
-  const security::Users& users = added ? store_.users() : store_.configured().users;
+  if (const auto added = store_.added_user(name))
+    return exchange->respond(200, row_text(kUserColumns, {name, *added, "api"}));
+  const security::Users& users = store_.configured().users;
   const auto found = users.find(name);
   if (found == users.end()) return exchange->respond(404, error_json("NOT_FOUND", "user " + name + " does not exist"));
-  exchange->respond(200, row_text(kUserColumns, {name, found->second, added ? "api" : "config"}));
+  exchange->respond(200, row_text(kUserColumns, {name, found->second, "config"}));
 }
 
 void AccessApi::read_user_of(const http::ExchangePtr& exchange, std::function<void(std::string name, User user)> then) {
@@ -339,8 +340,8 @@ void AccessApi::read_user_of(const http::ExchangePtr& exchange, std::function<vo
 void AccessApi::add_user(const http::ExchangePtr& exchange) {
   read_user_of(exchange, [this, exchange](const std::string& name, const User& user) {
     std::string made = row_text(kUserColumns, {name, user, "api"});
-    if (const auto present = store_.users().find(name); present != store_.users().end())
-      return answer_existing_user(exchange, {name, present->second, "api"}, user);
+    if (const auto present = store_.added_user(name))
+      return answer_existing_user(exchange, {name, *present, "api"}, user);
     store_.add_user(name, user, respond_to_change(exchange, 201, std::move(made)));
   });
 }
@@ -348,9 +349,9 @@ void AccessApi::add_user(const http::ExchangePtr& exchange) {
 void AccessApi::change_user(const http::ExchangePtr& exchange) {
   read_user_of(exchange, [this, exchange](const std::string&, User user) {
     const std::string& name = exchange->parameter("name");
-    if (const auto present = store_.users().find(name);
-        present != store_.users().end() && !parse_object_or_empty(exchange->body()).contains("is_superuser"))
-      user.superuser = present->second.superuser;
+    if (const auto present = store_.added_user(name);
+        present && !parse_object_or_empty(exchange->body()).contains("is_superuser"))
+      user.superuser = present->superuser;
     std::string changed = row_text(kUserColumns, {name, user, "api"});
     store_.change_user(name, user, respond_to_change(exchange, 200, std::move(changed)));
   });

@@ -71,18 +71,18 @@ TEST_F(AccessApiTest, users_live_through_their_verbs) {
             R"(200 {"imported":2,"total":2,"success":2,"override":0,"skipped":0,"failed":0})");
   EXPECT_EQ(ask("POST", std::string(kImportPath), "{\"users\":[" + user("z") + "," + user("a:b") + "]}").substr(0, 3),
             "400");
-  EXPECT_FALSE(store_.users().contains("z"));
+  EXPECT_FALSE(store_.added_user("z"));
 }
 
 TEST_F(AccessApiTest, hashes_the_passwords_of_programs_for_emqx) {
   EXPECT_EQ(ask("POST", users(), R"({"user_id":"u","password":"secret","is_superuser":true})").substr(0, 3), "201");
   EXPECT_EQ(password_, "secret");
-  EXPECT_TRUE(store_.users().at("u").superuser);
+  EXPECT_TRUE(store_.added_user("u").value().superuser);
   EXPECT_EQ(ask("PUT", users("/u"), R"({"password":"other"})").substr(0, 3), "200");
   EXPECT_EQ(password_, "other");
-  EXPECT_TRUE(store_.users().at("u").superuser);
+  EXPECT_TRUE(store_.added_user("u").value().superuser);
   EXPECT_EQ(ask("PUT", users("/u"), R"({"password":"other","is_superuser":false})").substr(0, 3), "200");
-  EXPECT_FALSE(store_.users().at("u").superuser);
+  EXPECT_FALSE(store_.added_user("u").value().superuser);
   for (const char* wrong : {R"({"password":""})", R"({"password":"x","is_superuser":1})", R"({"password":1})",
                             R"({"password":"x","password_hash":"y"})"})
     EXPECT_EQ(ask("PUT", users("/u"), wrong).substr(0, 3), "400") << wrong;

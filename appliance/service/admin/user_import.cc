@@ -85,7 +85,7 @@ struct UserImport : std::enable_shared_from_this<UserImport> {
     security::Users all;
     for (security::ImportedUser& each : users) all.insert_or_assign(std::move(each.name), std::move(each.user));
     const auto known =
-        std::ranges::count_if(all, [this](const auto& user) { return store.users().contains(user.first); });
+        std::ranges::count_if(all, [this](const auto& user) { return store.added_user(user.first).has_value(); });
     std::string done = row_text(kImportColumns, {all.size(), static_cast<size_t>(known)});
     store.import_users(std::move(all), respond_to_change(exchange, 200, std::move(done)));
   }

@@ -35,8 +35,10 @@ AccessStore::AccessStore(port::Loop& loop, table::TableStore& tables, security::
       tables_(tables),
       configured_(std::move(configured)),
       changed_(std::move(changed)),
+      policy_(configured_),
       sweeper_(loop.make_timer()) {
-  for (const auto& [key, row] : tables_.scan(table::kRecordPrefix)) read(key);
+  for (const auto& [key, row] : tables_.scan(table::kRecordPrefix))
+    if (read(key)) apply(key);
   watch_ = tables_.watch(std::string(table::kRecordPrefix), [this](const table::Keys& keys) {
     bool any = false;
     for (const std::string& key : keys) {
@@ -44,13 +46,13 @@ AccessStore::AccessStore(port::Loop& loop, table::TableStore& tables, security::
       apply(key);
       any = true;
     }
-    if (any) changed_(std::make_shared<security::Policy>(*policy_));
+    if (any) changed_(std::make_shared<security::Policy>(policy_));
   });
-  rebuild();
+  changed_(std::make_shared<security::Policy>(policy_));
   remove_expired_bans();
 }
 
-/// Reads a row anew. Returns false if it is not a user, rule or ban.
+/// Reads a row anew; a user goes into the policy at once. Returns false if it is not a user, rule or ban.
 bool AccessStore::read(const std::string& key) {
   const table::Row* const row = tables_.find(key);
   const auto unreadable = [&](std::string_view kind, const Error& why) {
@@ -67,8 +69,17 @@ bool AccessStore::read(const std::string& key) {
     records.emplace(id, std::move(*record));
     return true;
   };
-  if (key.starts_with(security::kUserPrefix))
-    return replace("user", users_, key.substr(security::kUserPrefix.size()), &security::decode_user);
+  if (key.starts_with(security::kUserPrefix)) {
+    std::optional<security::User> added;
+    if (row) {
+      if (auto record = security::decode_user(row->value))
+        added = std::move(*record);
+      else
+        unreadable("user", record.error());
+    }
+    replace_added_user(key.substr(security::kUserPrefix.size()), added);
+    return true;
+  }
   if (key.starts_with(security::kRulePrefix)) {
     const auto id = security::rule_id(key);
     if (!id) return unreadable("rule", {security::errors::malformed});
@@ -86,46 +97,30 @@ void AccessStore::configure(security::PolicyData configured) {
   dead_rules_.reset();
   const security::PolicyData before = std::exchange(configured_, std::move(configured));
   for (const security::Users* users : {&before.users, &std::as_const(configured_.users)})
-    for (const auto& [name, user] : *users) apply(security::user_key(name));
-  rebuild();
+    for (const auto& [name, user] : *users) apply_user(name, added_user(name));
+  // Adding 100,000 users again would block the loop at each change of the configuration.
+  const security::Policy with_users = std::exchange(policy_, security::Policy(configured_));
+  policy_.set_users_of(with_users);
+  for (const auto& [id, rule] : rules_) policy_.set_rule(configured_.rules.size() + id, &rule);
+  for (const auto& [key, ban] : bans_) policy_.set_ban(key.first, key.second, &ban);
+  changed_(std::make_shared<security::Policy>(policy_));
 }
 
-/// Copies the entry of a row into the policy.
+/// Copies the rule or ban of a row into the policy.
 void AccessStore::apply(const std::string& key) {
   const auto entry = [](const auto& records, const auto& id) {
     const auto found = records.find(id);
     return found == records.end() ? nullptr : &found->second;
   };
-  if (key.starts_with(security::kUserPrefix)) {
-    const std::string name = key.substr(security::kUserPrefix.size());
-    const security::User *const added = entry(users_, name), *const written = entry(configured_.users, name);
-    const bool superuser = (added && added->superuser) || (written && written->superuser);
-    if (dead_rules_ && (!dead_rules_->empty() || superuser)) dead_rules_.reset();
-    if (!added || !written) return policy_->set_user(name, added ? added : written);
-    security::User both = *added;  // it has the password, but the restrictions of the configuration apply
-    both.disabled = written->disabled;
-    both.client_id = written->client_id;
-    policy_->set_user(name, &both);
-  } else if (const auto id = security::rule_id(key)) {
-    policy_->set_rule(configured_.rules.size() + *id, entry(rules_, *id));
+  if (const auto id = security::rule_id(key)) {
+    policy_.set_rule(configured_.rules.size() + *id, entry(rules_, *id));
     // A new rule was checked, and ends no other one's effect. So a long import causes no search.
     if (dead_rules_ && (!dead_rules_->empty() || !rules_.contains(*id))) dead_rules_.reset();
   } else if (key.starts_with(security::kBanPrefix) && key.size() > security::kBanPrefix.size()) {
     const Bans::key_type ban(static_cast<security::BanBy>(key[security::kBanPrefix.size()]),
                              key.substr(security::kBanPrefix.size() + 1));
-    policy_->set_ban(ban.first, ban.second, entry(bans_, ban));
+    policy_.set_ban(ban.first, ban.second, entry(bans_, ban));
   }
-}
-
-void AccessStore::rebuild() {
-  // Adding 100,000 users again would block the loop at each change of the configuration.
-  if (const auto before = std::exchange(policy_, security::Policy(configured_)))
-    policy_->set_users_of(*before);
-  else
-    for (const auto& [name, user] : users_) apply(security::user_key(name));
-  for (const auto& [id, rule] : rules_) policy_->set_rule(configured_.rules.size() + id, &rule);
-  for (const auto& [key, ban] : bans_) policy_->set_ban(key.first, key.second, &ban);
-  changed_(std::make_shared<security::Policy>(*policy_));
 }
 
 size_t AccessStore::changes_max() const {
@@ -134,8 +129,46 @@ size_t AccessStore::changes_max() const {
 
 // --- users
 
+std::optional<security::User> AccessStore::added_user(std::string_view name) const {
+  const table::Row* const row = tables_.find(security::user_key(name));
+  if (!row) return std::nullopt;
+  auto user = security::decode_user(row->value);  // read() has counted an unreadable one
+  return user ? std::optional(std::move(*user)) : std::nullopt;
+}
+
+void AccessStore::visit_added_users(
+    const std::function<void(const std::string& name, const security::User& user)>& visit) const {
+  for (const auto& [key, row] : tables_.scan(security::kUserPrefix))
+    if (const auto user = security::decode_user(row.value)) visit(key.substr(security::kUserPrefix.size()), *user);
+}
+
+/// Follows a change of a user's row. The old row is gone, so the policy has to tell whether there was one.
+void AccessStore::replace_added_user(const std::string& name, const std::optional<security::User>& added) {
+  if (configured_.users.contains(name) ? added_and_configured_.contains(name) : policy_.user(name) != nullptr)
+    --added_users_;
+  if (added) ++added_users_;
+  apply_user(name, added);
+}
+
+/// Gives the policy the user that results from the added one and the configuration.
+void AccessStore::apply_user(const std::string& name, const std::optional<security::User>& added) {
+  const auto found = configured_.users.find(name);
+  const security::User* const written = found == configured_.users.end() ? nullptr : &found->second;
+  const bool superuser = (added && added->superuser) || (written && written->superuser);
+  if (dead_rules_ && (!dead_rules_->empty() || superuser)) dead_rules_.reset();
+  if (!added || !written) {
+    added_and_configured_.erase(name);
+    return policy_.set_user(name, added ? &*added : written);
+  }
+  added_and_configured_.insert(name);
+  security::User both = *added;  // it has the password, but the restrictions of the configuration apply
+  both.disabled = written->disabled;
+  both.client_id = written->client_id;
+  policy_.set_user(name, &both);
+}
+
 Result<> AccessStore::check_superuser(const std::string& name, const security::User& user) const {
-  if (const security::User* const present = policy_->user(name); !user.superuser || (present && present->superuser))
+  if (const security::User* const present = policy_.user(name); !user.superuser || (present && present->superuser))
     return {};
   const auto denies = [&](const security::Rule& rule) {
     return rule.permission == security::Permission::deny && rule.username == name;
@@ -158,8 +191,8 @@ void AccessStore::add_user(std::string name, const security::User& user, Done do
                                           (prepared ? "write \"" + *prepared + "\"" : prepared.error().detail)));
   if (auto checked = check_superuser(name, user); !checked) return done(std::move(checked));
   auto plan = [this, name = std::move(name), record = encode(user)]() -> Result<Transaction> {
-    if (users_.contains(name)) return fail(errors::exists, "user " + name);
-    if (users_.size() >= security::kUsersMax) return fail(errors::full, "too many users");
+    if (added_user(name)) return fail(errors::exists, "user " + name);
+    if (added_users_ >= security::kUsersMax) return fail(errors::full, "too many users");
     return replace_row(tables_, security::user_key(name), record);
   };
   tables_.update(std::move(plan), std::move(done));
@@ -169,7 +202,7 @@ void AccessStore::replace_user(const std::string& name, const std::optional<std:
   auto plan = [this, name, record]() -> Result<Transaction> {
     const auto written = configured_.users.find(name);
     const bool configured = written != configured_.users.end();
-    if (!users_.contains(name)) return fail(configured ? errors::configured : errors::not_found, "user " + name);
+    if (!added_user(name)) return fail(configured ? errors::configured : errors::not_found, "user " + name);
     if (!record && configured && !written->second.disabled)
       return fail(errors::configured, "user " + name + ", whose password in the configuration would be valid again");
     return replace_row(tables_, security::user_key(name), record);
@@ -187,11 +220,11 @@ void AccessStore::remove_user(const std::string& name, Done done) {
 }
 
 void AccessStore::import_users(security::Users users, Done done) {
-  size_t total = users_.size();
+  size_t total = added_users_;
   for (const auto& [name, user] : users) {
     if (!security::username_valid(name)) return done(fail(errors::invalid, "no valid user name"));
     if (auto checked = check_superuser(name, user); !checked) return done(std::move(checked));
-    if (!users_.contains(name)) ++total;
+    if (!added_user(name)) ++total;
   }
   if (total > security::kUsersMax) return done(fail(errors::full, "too many users"));
   import_rest(std::move(users), 0, std::move(done));
@@ -239,7 +272,7 @@ void AccessStore::add_rules(std::vector<security::Rule> rules, std::move_only_fu
     if (!repeated && rules_.size() + added.size() > security::kRulesMax) return fail(errors::full, "too many rules");
     *id = repeated ? rules_.rbegin()->first + 1 - added.size() : last_rule_ + 1;
     Transaction out;
-    security::Policy earlier = *policy_;
+    security::Policy earlier = policy_;
     for (uint64_t next = *id; const security::Rule& rule : added) {
       if (const auto fault = repeated ? std::nullopt : security::lint_last_rule(earlier, rule))
         return fail(errors::invalid, fault->message + "; " + fault->remedy);
@@ -261,11 +294,12 @@ const std::map<uint64_t, std::string>& AccessStore::dead_rules() {
   constexpr size_t kFaultsMax = 1000, kShownMax = 10;
   if (dead_rules_) return *dead_rules_;
   dead_rules_.emplace();
-  for (const security::Rule& rule : configured_.rules)
-    if (const auto user = users_.find(rule.username.value_or(""));
-        rule.permission == security::Permission::deny && user != users_.end() && user->second.superuser)
-      dead_rules_->emplace(0, "no rule applies to the superuser " + user->first +
+  for (const security::Rule& rule : configured_.rules) {
+    if (rule.permission != security::Permission::deny || !rule.username) continue;
+    if (const auto user = added_user(*rule.username); user && user->superuser)
+      dead_rules_->emplace(0, "no rule applies to the superuser " + *rule.username +
                                   "; run `posthouse users passwd --no-superuser` for it, or ban it");
+  }
   if (rules_.empty()) return *dead_rules_;
   std::vector<const security::Rule*> all;
   std::vector<uint64_t> ids;
@@ -277,7 +311,7 @@ const std::map<uint64_t, std::string>& AccessStore::dead_rules() {
   security::PolicyData options;
   static_cast<security::PolicyOptions&>(options) = configured_;
   security::Policy empty(options);
-  empty.set_users_of(*policy_);
+  empty.set_users_of(policy_);
   for (const security::RuleFault& fault : security::lint_rules(std::move(empty), all, kFaultsMax))
     if (fault.rule >= configured_.rules.size() && dead_rules_->size() < kShownMax)
       dead_rules_->emplace(ids[fault.rule - configured_.rules.size()], fault.message + "; " + fault.remedy);

@@ -6,6 +6,9 @@
 // Limits: security::kUsersMax, kRulesMax, kBansMax in total; further entries are refused ("access.full"). Expired bans
 // are removed once a minute. A new policy shares the unchanged entries with the previous one. The tables have
 // nothing for a realm, except for the bans.
+//
+// An added user is in memory twice: as its row, and decoded in the policy. A third copy here would take 37 MiB for
+// 100,000 users, so the functions for the API decode the row.
 #pragma once
 
 #include <cstdint>
@@ -13,6 +16,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
@@ -64,10 +68,13 @@ class AccessStore {
   void remove_ban(security::BanBy by, const std::string& who, Done done);
 
   const security::PolicyData& configured() const { return configured_; }
-  const security::Users& users() const { return users_; }
+  /// Returns an added user, without the restrictions of the configuration.
+  std::optional<security::User> added_user(std::string_view name) const;
+  /// Visits the added users in the order of their names.
+  void visit_added_users(const std::function<void(const std::string& name, const security::User& user)>& visit) const;
   const std::map<uint64_t, security::Rule>& rules() const { return rules_; }
   const Bans& bans() const { return bans_; }
-  const security::Policy& policy() const { return *policy_; }
+  const security::Policy& policy() const { return policy_; }
   /// Returns the first added rules without effect, by id. add_rule() refuses such rules, but an earlier release or a
   /// later change of the configuration can cause them. The id 0 stands for a rule of the configuration that denies
   /// something to an added superuser, which the check of the file cannot know.
@@ -77,7 +84,8 @@ class AccessStore {
  private:
   bool read(const std::string& key);
   void apply(const std::string& key);
-  void rebuild();
+  void replace_added_user(const std::string& name, const std::optional<security::User>& added);
+  void apply_user(const std::string& name, const std::optional<security::User>& added);
   size_t changes_max() const;
   Result<> check_superuser(const std::string& name, const security::User& user) const;
   void replace_user(const std::string& name, const std::optional<std::string>& record, Done done);
@@ -89,8 +97,9 @@ class AccessStore {
   table::TableStore& tables_;
   security::PolicyData configured_;
   std::function<void(const security::PolicyPtr&)> changed_;
-  std::optional<security::Policy> policy_;
-  security::Users users_;
+  security::Policy policy_;
+  size_t added_users_ = 0;
+  std::set<std::string> added_and_configured_;  // names of users; the policy does not tell them from configured ones
   std::map<uint64_t, security::Rule> rules_;
   std::optional<std::map<uint64_t, std::string>> dead_rules_;  // nullopt: outdated
   Bans bans_;

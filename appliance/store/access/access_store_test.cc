@@ -66,6 +66,39 @@ TEST_F(AccessStoreTest, a_change_counts_once_it_is_durable_and_is_there_after_a_
   EXPECT_EQ(*policy_->user("alice"), user("salt", true));
 }
 
+TEST_F(AccessStoreTest, the_limit_counts_each_added_user_once_and_no_configured_one) {
+  const auto add = [&](const char* name) {
+    return outcome([&](auto d) { store_->add_user(name, user("1"), std::move(d)); });
+  };
+  const auto remove = [&](const char* name) {
+    return outcome([&](auto d) { store_->remove_user(name, std::move(d)); });
+  };
+  configured_.users = {{"fixed", user("a")}, {"both", user("a")}};
+  open();
+  security::Users many;
+  for (size_t i = 1; i < security::kUsersMax; ++i) many.emplace(std::to_string(i), user("1"));
+  ASSERT_EQ(outcome([&](auto d) { store_->import_users(many, std::move(d)); }), "ok");
+  EXPECT_EQ(add("both"), "ok");
+  EXPECT_EQ(add("fixed"), "access.full");
+
+  configured_.users = {{"fixed", user("a")}, {"1", user("a")}};
+  configured_.users.at("1").disabled = true;
+  store_->configure(configured_);
+  for (const char* name : {"both", "1", "2"})
+    EXPECT_EQ(outcome([&](auto d) { store_->change_user(name, user("2"), std::move(d)); }), "ok");
+  EXPECT_EQ(add("new"), "access.full");
+  EXPECT_EQ(remove("1"), "ok");
+  EXPECT_EQ(remove("both"), "ok");
+  EXPECT_EQ(add("new"), "ok");
+  EXPECT_EQ(add("fixed"), "ok");
+  EXPECT_EQ(add("1"), "access.full");
+
+  open();
+  EXPECT_EQ(add("1"), "access.full");
+  EXPECT_EQ(remove("new"), "ok");
+  EXPECT_EQ(add("1"), "ok");
+}
+
 TEST_F(AccessStoreTest, users_are_added_changed_and_removed) {
   configured_.users.emplace("fixed", user("a"));
   open();
