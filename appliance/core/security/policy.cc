@@ -138,6 +138,8 @@ void Access::follow(const PolicyPtr& policy, bool superuser) {
 
 void Access::compile() {
   constexpr uint64_t kFirstClaim = UINT64_MAX / 2;  // behind the rules of the policy
+  // No rule is asked for a superuser, and follow() compiles again when the client ceases to be one.
+  if (superuser_) return own_.reset();
   std::vector<PlacedRule> own = policy_->own_rules_of(who_);
   for (const Rule& rule : claims_) own.emplace_back(kFirstClaim + own.size(), &rule);
   own_ = own.empty() ? nullptr : std::make_unique<const RuleIndex>(own);
