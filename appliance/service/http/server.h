@@ -42,6 +42,8 @@ struct ServerOptions {
   /// Returns the refusal of a request, before its credentials are examined. May be null.
   std::function<std::optional<Response>(const Request& request, const port::Peer& peer, const Route& route)> screen =
       {};
+  /// Returns the refusal of a request without valid credentials. Null: that of the API.
+  std::function<Response(const Request& request, const port::Peer& peer)> unauthorized = {};
   /// Returns whether the caller of a response in parts still has its rights. It is asked once a second for the routes
   /// of the API document; the connection is closed after false. May be null.
   std::function<bool(const Exchange& exchange)> still_permitted = {};

@@ -191,6 +191,7 @@ void ServerConnection::admit(Caller caller) {
   if (forbidden) ++server_->counters_.refused_callers;
   if (caller.locked_out) return refuse(locked_out_response());
   if (forbidden && caller.role == Role::anyone) {
+    if (const auto& own = server_->options_.unauthorized) return refuse(own(parser_.message(), connection_->peer()));
     Response response = error_response(401, "UNAUTHORIZED", "an API key, a token or a session is needed");
     // With this field, a browser would open its password dialog in front of the dashboard.
     const ByteView mode = parser_.message().fields.single("Sec-Fetch-Mode");

@@ -25,6 +25,7 @@ std::string presented_secret(const http::Request& request) {
 InputTokens::InputTokens(const LineServerContext& context)
     : crypto_(context.crypto), lost_(context.material.lost_tokens) {
   for (const settings::InputToken& token : context.settings.tokens) {
+    by_name_.emplace(token.name, &token);
     const auto secret = context.material.secrets.find(token.name);
     if (secret != context.material.secrets.end() && !secret->second.empty())
       by_digest_.emplace(crypto_.digest(port::Hash::sha256, secret->second), &token);
@@ -35,6 +36,13 @@ const settings::InputToken* InputTokens::find(const http::Request& request) cons
   if (by_digest_.empty()) return nullptr;
   const auto found = by_digest_.find(crypto_.digest(port::Hash::sha256, presented_secret(request)));
   return found == by_digest_.end() ? nullptr : found->second;
+}
+
+const settings::InputToken* InputTokens::of(const http::Caller& caller) const {
+  if (by_name_.empty()) return nullptr;
+  const auto found = by_name_.find(caller.name);
+  PH_ASSERT(found != by_name_.end(), "an input with tokens admits only their holders");
+  return found->second;
 }
 
 }  // namespace ph::relay

@@ -88,11 +88,12 @@ RequestServer::RequestServer(const LineServerContext& context, std::unique_ptr<B
       reader_(std::move(reader)),
       threads_(context.lanes),
       keys_(context),
-      // screen() has refused all other callers. The name decides whose connection it is.
+      // screen() has checked all but the token. The name decides whose connection it is.
       server_(
           context.loop, router_,
           [this](const http::Request& request, const port::Peer& peer, const std::function<void(http::Caller)>& done) {
             const settings::InputToken* token = tokens_.find(request);
+            if (!token && !settings_.tokens.empty()) return done({});
             done({http::Role::administrator, token ? token->name : peer.certificate_name});
           },
           server_options()) {
@@ -111,6 +112,10 @@ http::ServerOptions RequestServer::server_options() {
           .bodies_max = settings_.memory_max.value,
           .screen = [this](const http::Request& request, const port::Peer& peer,
                            const http::Route&) { return screen(request, peer); },
+          .unauthorized =
+              [this](const http::Request& request, const port::Peer& peer) {
+                return refuse_sender(request, peer, {401, "UNAUTHORIZED", "the token is missing or wrong"});
+              },
           .on_refusal =
               [this](const port::Peer& peer, std::string_view reason) {
                 // An SDK sends its traces and metrics to the address of its logs, unless it is told otherwise.
@@ -119,20 +124,22 @@ http::ServerOptions RequestServer::server_options() {
               }};
 }
 
+http::Response RequestServer::refuse_sender(const http::Request& request, const port::Peer& peer,
+                                            const Refusal& refusal) {
+  log_warn("input_sender_refused", {{"input", settings_.name}, {"peer", peer.address}, {"reason", refusal.message}});
+  return refuse(request, peer, refusal);
+}
+
 std::optional<http::Response> RequestServer::screen(const http::Request& request, const port::Peer& peer) {
-  const auto refuse_sender = [&](const Refusal& refusal) {
-    log_warn("input_sender_refused", {{"input", settings_.name}, {"peer", peer.address}, {"reason", refusal.message}});
-    return refuse(request, peer, refusal);
-  };
-  if (!allowed_.contain(peer.address)) return refuse_sender({403, "FORBIDDEN", std::string(AllowedSenders::kRefusal)});
-  if (!settings_.tokens.empty() && !tokens_.find(request))
-    return refuse_sender({401, "UNAUTHORIZED", "the token is missing or wrong"});
+  if (!allowed_.contain(peer.address))
+    return refuse_sender(request, peer, {403, "FORBIDDEN", std::string(AllowedSenders::kRefusal)});
   if (tokens_.are_lost())
     return refuse_sender(
+        request, peer,
         {401, "UNAUTHORIZED", "the input has no token any more; add one, or set `allow_anonymous = true` to open it"});
   // Each web page could otherwise send lines to an input on the machine of its visitor.
   if (settings_.tokens.empty() && request.fields.count("Origin") > 0)
-    return refuse_sender({403, "FORBIDDEN", "a request from a web page needs a token"});
+    return refuse_sender(request, peer, {403, "FORBIDDEN", "a request from a web page needs a token"});
   return std::nullopt;
 }
 
@@ -305,24 +312,24 @@ void RequestServer::finish(size_t lane, Posted& posted) {
   lanes_.at(lane).posted.reset();
 }
 
-bool RequestServer::forbids(const http::Request& request, const std::string& category) const {
-  const settings::InputToken* token = tokens_.find(request);
+bool RequestServer::forbids(const http::Exchange& exchange, const std::string& category) const {
+  const settings::InputToken* token = tokens_.of(exchange.caller());
   return token && !token->categories.empty() &&
          std::ranges::none_of(token->categories, [&](const auto& mask) { return mask_matches(mask, category); });
 }
 
 /// A token cannot use up categories_max with categories that it may not send; place() refuses those.
 void RequestServer::admit(Posted& posted, const std::string& category, const MaskedCategory& masked) {
-  posted.work->admissions[category] = forbids(posted.exchange->request(), category)
+  posted.work->admissions[category] = forbids(*posted.exchange, category)
                                           ? gate_.redact(category, masked)
                                           : gate_.admit(category, masked, posted.exchange->caller().name);
 }
 
 /// The rights are those for the name that the sender has chosen: redaction must not cost it its lines.
 bool RequestServer::denies(const Posted& posted, const Lines& lines) const {
-  const http::Request& request = posted.exchange->request();
   const Admission& admission = posted.work->admissions.at(lines.category);
-  return forbids(request, lines.category) || (admission.overflow && forbids(request, admission.category));
+  return forbids(*posted.exchange, lines.category) ||
+         (admission.overflow && forbids(*posted.exchange, admission.category));
 }
 
 /// Removes the records that the token may not send, unless it may send none; place() refuses that request. They become

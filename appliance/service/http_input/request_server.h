@@ -84,8 +84,9 @@ class RequestServer final : public LineServer {
 
   http::ServerOptions server_options();
   std::optional<http::Response> screen(const http::Request& request, const port::Peer& peer);
+  http::Response refuse_sender(const http::Request& request, const port::Peer& peer, const Refusal& refusal);
   void arrive(const http::ExchangePtr& exchange);
-  bool forbids(const http::Request& request, const std::string& category) const;
+  bool forbids(const http::Exchange& exchange, const std::string& category) const;
   void enqueue(size_t lane, Queued request, bool first);
   void refuse_queued(Duration waited, const std::string& reason);
   std::optional<Queued> take_turn(Lane& lane);
