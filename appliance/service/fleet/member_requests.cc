@@ -44,7 +44,7 @@ MemberRequests::MemberRequests(MemberHost& host, Member& member, const Jobs& job
       member_(member),
       loop_(jobs.loop),
       numbers_(numbers),
-      cache_(jobs, std::move(update_files), std::bind_front(&MemberRequests::send_paced, this)),
+      cache_(jobs, std::move(update_files), std::bind_front(&MemberRequests::send_paced, this), numbers),
       rate_timer_(loop_.make_timer()) {}
 
 void MemberRequests::relay(link::Ask ask, link::OnAnswer done) {

@@ -41,6 +41,7 @@ struct RequestNumbers {
   uint64_t revoked_keys = 0;
   uint64_t update_bytes = 0;
   uint64_t keys_dropped = 0;
+  uint64_t pieces_displaced = 0;
 
   using Self = RequestNumbers;
   static constexpr MetricFamily kRequests{"fleet_requests_total",
@@ -54,6 +55,8 @@ struct RequestNumbers {
       PH_METRIC(update_bytes, {"fleet_update_bytes_total", "Bytes of updates that came from fleet.upstream."}),
       PH_METRIC(keys_dropped, {"fleet_keys_dropped_total",
                                "Certificates of gateways that found no room in a list of seen or unknown keys."}),
+      PH_METRIC(pieces_displaced, {"fleet_update_pieces_displaced_total",
+                                   "Pieces of small updates that this relay deleted at the limit of their number."}),
   };
 };
 static_assert(all_declared<RequestNumbers>());

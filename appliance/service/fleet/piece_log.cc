@@ -20,9 +20,14 @@ std::string PieceLog::find(const UpdateFiles& files, const PieceRequest& piece) 
   return {};
 }
 
+size_t PieceLog::make_room(const UpdateFiles& files) {
+  const size_t before = pieces_;
+  while (pieces_ >= kPiecesMax) drop(files, std::string(logs_.begin()->first));
+  return before - pieces_;
+}
+
 Result<> PieceLog::keep(const UpdateFiles& files, const PieceRequest& piece, ByteView bytes) {
   if (bytes.size() < piece.bytes) return {};
-  while (pieces_ >= kPiecesMax) drop(files, std::string(logs_.begin()->first));
   const std::string name = log_name(piece.digest);
   if (const auto log = logs_.find(piece.digest);
       log != logs_.end() && log->second.end != files.size(UpdateFiles::partial(name)))

@@ -17,6 +17,9 @@ class PieceLog {
 
   /// Returns an empty text if the piece is not in the copy.
   std::string find(const UpdateFiles& files, const PieceRequest& piece);
+  /// Drops whole updates until one more piece is within kPiecesMax. Returns the number of their pieces.
+  size_t make_room(const UpdateFiles& files);
+  /// Call make_room() first.
   Result<> keep(const UpdateFiles& files, const PieceRequest& piece, ByteView bytes);
   void drop(const UpdateFiles& files, const std::string& digest);
 

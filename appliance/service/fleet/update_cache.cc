@@ -10,6 +10,17 @@ struct Cached {
   std::optional<uint64_t> end;  // the offset to fetch and keep; nullopt: the copy cannot grow
 };
 
+struct Kept {
+  bool in_copy = false;
+  size_t displaced = 0;  // pieces, also if the write has failed
+};
+
+Kept keep_piece(const UpdateFiles& files, PieceLog& pieces, const PieceRequest& piece, ByteView bytes) {
+  if (piece.bytes == 0) return {files.append(piece.digest, piece.offset, bytes).has_value()};
+  const size_t displaced = pieces.make_room(files);
+  return {pieces.keep(files, piece, bytes).has_value(), displaced};
+}
+
 Cached find_cached(const UpdateFiles& files, PieceLog& pieces, const PieceRequest& piece) {
   const std::string name = UpdateFiles::partial(piece.digest);
   if (piece.damaged) {
@@ -55,10 +66,13 @@ void UpdateCache::fetch(Waiter waiter, uint64_t offset, bool keep) {
     if (!keep || !answer.ok() || answer.body.empty()) return deliver(position, answer, false);
     jobs_.run(
         "updates",
-        [files = files_(), pieces = pieces_, piece, bytes = answer.body] {
-          return piece.bytes > 0 ? pieces->keep(files, piece, bytes) : files.append(piece.digest, piece.offset, bytes);
+        [files = files_(), pieces = pieces_, piece, bytes = answer.body]() -> Result<Kept> {
+          return keep_piece(files, *pieces, piece, bytes);
         },
-        [this, position, answer](const Result<>& kept) { deliver(position, answer, kept.has_value()); });
+        [this, position, answer](const Result<Kept>& kept) {
+          if (kept) numbers_.pieces_displaced += kept->displaced;
+          deliver(position, answer, kept && kept->in_copy);
+        });
   });
 }
 

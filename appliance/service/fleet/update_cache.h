@@ -12,6 +12,7 @@
 
 #include "core/fleet/messages.h"
 #include "service/fleet/jobs.h"
+#include "service/fleet/metrics.h"
 #include "service/fleet/piece_log.h"
 #include "service/fleet/update_files.h"
 
@@ -22,8 +23,8 @@ class UpdateCache {
   static constexpr size_t kWaitingMax = 4096;  // requests; further ones get `unavailable`
   using Forward = std::function<void(link::Ask ask, link::OnAnswer done)>;
 
-  UpdateCache(const Jobs& jobs, std::function<UpdateFiles()> files, Forward forward)
-      : jobs_(jobs), files_(std::move(files)), forward_(std::move(forward)) {}
+  UpdateCache(const Jobs& jobs, std::function<UpdateFiles()> files, Forward forward, RequestNumbers& numbers)
+      : jobs_(jobs), files_(std::move(files)), forward_(std::move(forward)), numbers_(numbers) {}
 
   void serve(link::Ask ask, link::OnAnswer done);
 
@@ -42,6 +43,7 @@ class UpdateCache {
   const Jobs jobs_;
   const std::function<UpdateFiles()> files_;
   const Forward forward_;
+  RequestNumbers& numbers_;
   const std::shared_ptr<PieceLog> pieces_ = std::make_shared<PieceLog>();  // only for jobs
   std::map<Position, std::vector<Waiter>> fetching_;
   size_t waiting_ = 0;
