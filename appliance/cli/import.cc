@@ -54,16 +54,14 @@ std::string widest_filter(std::string_view filter, const std::optional<std::stri
 
 /// Returns the first denied topic that a present rule allows to the same clients. The new rule would follow it, and
 /// never apply.
-std::optional<std::string> overruled_topic(std::string_view document, const std::vector<security::Rule>& rules) {
+std::optional<std::string> overruled_topic(const boost::json::object& list, const std::vector<security::Rule>& rules) {
   struct Present {
     bool allows;
     std::string filter;
     std::string action;
   };
   std::map<std::optional<std::string>, std::vector<Present>> present;  // by user name
-  const boost::json::value list = parse_json(document);
-  if (!list.is_object()) return std::nullopt;
-  for_each_object(list.get_object(), "data", [&](const boost::json::object& row) {
+  for_each_object(list, "data", [&](const boost::json::object& row) {
     const bool allows = text_field(row, "permission") == "allow";
     const std::string action(text_field(row, "action"));
     const bool partial = row.contains("clientid") || row.contains("ipaddress") || row.contains("name_has");
@@ -91,19 +89,28 @@ std::optional<std::string> overruled_topic(std::string_view document, const std:
   return std::nullopt;
 }
 
-size_t count_added_rules(std::string_view document) {
-  size_t out = 0;
-  for_each_object(parse_object_or_empty(document), "data",
-                  [&](const boost::json::object& row) { out += text_field(row, "origin") == "api" ? 1 : 0; });
-  return out;
-}
+/// The rules that were added by the API, from its list.
+struct AddedRules {
+  explicit AddedRules(const boost::json::object& list) {
+    for_each_object(list, "data", [&](const boost::json::object& row) {
+      if (text_field(row, "origin") != "api") return;
+      ++count;
+      last_id = std::max<uint64_t>(last_id, number_field(row, "id"));
+      boost::json::object terms = row;
+      for (const char* key : {"origin", "id"}) terms.stable_erase(key);
+      rows.emplace(boost::json::serialize(terms), &row);
+    });
+  }
+  /// Returns the first row that equals a result of admin::rule_json(); null if there is none.
+  const boost::json::object* find(const std::string& rule) const {
+    const auto found = rows.empty() ? rows.end() : rows.find(boost::json::serialize(parse_object_or_empty(rule)));
+    return found == rows.end() ? nullptr : found->second;
+  }
 
-uint64_t last_rule_id(std::string_view document) {
-  uint64_t out = 0;
-  for_each_object(parse_object_or_empty(document), "data",
-                  [&](const boost::json::object& row) { out = std::max<uint64_t>(out, number_field(row, "id")); });
-  return out;
-}
+  size_t count = 0;
+  uint64_t last_id = 0;
+  std::map<std::string, const boost::json::object*> rows;  // of the list, by their text without id and origin
+};
 
 /// Removes the last rule first, so that no allow rule outlasts the deny rule before it.
 void take_back_rules(NodeOptions options, std::vector<uint64_t> ids) {
@@ -136,20 +143,6 @@ int store_users(const NodeOptions& options, std::vector<security::ImportedUser> 
     bytes = 0;
   }
   return kDone;
-}
-
-/// Returns the row of a rule that was added before, in the list of the API.
-std::optional<std::string> stored_rule(std::string_view list, const security::Rule& rule) {
-  const auto terms = [](boost::json::object row) {
-    for (const char* key : {"id", "origin"}) row.erase(key);
-    return row;
-  };
-  const boost::json::object wanted = terms(parse_object_or_empty(admin::rule_json(rule)));
-  std::optional<std::string> out;
-  for_each_object(parse_object_or_empty(list), "data", [&](const boost::json::object& row) {
-    if (!out && text_field(row, "origin") == "api" && terms(row) == wanted) out = boost::json::serialize(row);
-  });
-  return out;
 }
 
 }  // namespace
@@ -207,10 +200,13 @@ int append_rule(const NodeOptions& options, const security::Rule& rule) {
   int code = kDone;
   const auto before = ask_node(options, {.target = std::string(admin::kRulesPath)}, code);
   if (!before) return code;
-  if (const auto same = stored_rule(*before, rule))
-    return print_outcome(options, *same, false, "that is rule " + admin::new_rule_id(*same) + " already");
-  const auto overruled =
-      rule.permission == security::Permission::deny ? overruled_topic(*before, {rule}) : std::nullopt;
+  const boost::json::object list = parse_object_or_empty(*before);
+  const AddedRules present(list);
+  if (const boost::json::object* const row = present.find(admin::rule_json(rule))) {
+    const std::string same = boost::json::serialize(*row);
+    return print_outcome(options, same, false, "that is rule " + admin::new_rule_id(same) + " already");
+  }
+  const auto overruled = rule.permission == security::Permission::deny ? overruled_topic(list, {rule}) : std::nullopt;
   const auto answer = ask_node(options, {"POST", std::string(admin::kRulesPath), admin::rule_json(rule)}, code);
   if (!answer) return code;
   if (overruled)
@@ -232,23 +228,28 @@ int import_rules(const NodeOptions& options, const std::string& file) {
   int code = kDone;
   const auto before = ask_node(options, {.target = std::string(admin::kRulesPath)}, code);
   if (!before) return code;
-  if (const size_t present = count_added_rules(*before); present + converted.rules.size() > security::kRulesMax)
-    return refuse_import(file,
-                         {access::errors::full, fmt::format("its {} and the {} present ones are more than {} rules",
-                                                            converted.rules.size(), present, security::kRulesMax)});
-  if (const auto topic = overruled_topic(*before, converted.rules))
+  const boost::json::object list = parse_object_or_empty(*before);
+  const AddedRules present(list);
+  // The first match decides, so a second copy of a rule would never apply.
+  std::vector<std::string> fresh;
+  for (const security::Rule& rule : converted.rules)
+    if (std::string row = admin::rule_json(rule); !present.find(row)) fresh.push_back(std::move(row));
+  if (present.count + fresh.size() > security::kRulesMax)
+    return refuse_import(
+        file, {access::errors::full, fmt::format("its {} and the {} present ones are more than {} rules", fresh.size(),
+                                                 present.count, security::kRulesMax)});
+  if (const auto topic = overruled_topic(list, converted.rules))
     return refuse_import(
         file, {access::errors::invalid, "`deny " + *topic +
                                             "` would have no effect, because a present rule allows this topic; "
                                             "remove that rule first (`posthouse acl list`)"});
   for (const std::string& note : converted.notes) fmt::print(stderr, "# Mosquitto: {}\n", printable(note));
-  const uint64_t last_before = last_rule_id(*before);
   std::vector<uint64_t> added;
-  for (auto next = converted.rules.begin(); next != converted.rules.end();) {
+  for (auto next = fresh.begin(); next != fresh.end();) {
     std::string rows;
     size_t count = 0;
-    for (; next != converted.rules.end() && count < table::kChangesMax && rows.size() < kImportBytes; ++count)
-      rows += (count == 0 ? "" : ",") + admin::rule_json(*next++);
+    for (; next != fresh.end() && count < table::kChangesMax && rows.size() < kImportBytes; ++count)
+      rows += (count == 0 ? "" : ",") + *next++;
     const auto answer =
         ask_node(options, {"POST", std::string(admin::kImportRulesPath), R"({"rules":[)" + rows + "]}"}, code);
     if (!answer) {
@@ -257,11 +258,13 @@ int import_rules(const NodeOptions& options, const std::string& file) {
     }
     // A cluster answers repeated rules with the id of the present ones.
     const uint64_t first = number_field(parse_object_or_empty(*answer), "id");
-    if (first > (added.empty() ? last_before : added.back()))
+    if (first > (added.empty() ? present.last_id : added.back()))
       for (uint64_t id = first; id < first + count; ++id) added.push_back(id);
   }
-  const size_t imported = converted.rules.size();
-  return print_done(options, fmt::format(R"({{"imported":{}}})", imported), "imported " + counted(imported, "rule"));
+  const size_t skipped = converted.rules.size() - fresh.size();
+  return print_done(
+      options, fmt::format(R"({{"imported":{},"present":{}}})", fresh.size(), skipped),
+      "imported " + counted(fresh.size(), "rule") + (skipped > 0 ? fmt::format("; {} present already", skipped) : ""));
 }
 
 }  // namespace ph::cli

@@ -267,6 +267,21 @@ def test_rules_of_mosquitto_are_imported(gateway, tmp_path):
     assert "is not topic, user or pattern" in cli(node, "acl", "import", str(file), code=2)
 
 
+def test_a_repeated_import_adds_only_the_new_rules(gateway, tmp_path):
+    node = gateway({"authz": {"no_match": "deny"}})
+    file, rules = tmp_path / "acl", "user eva\ntopic plant/#\ntopic deny plant/geheim/ä\npattern write devices/%c/state\n"
+    file.write_text(rules)
+    assert "imported 3 rules" in cli(node, "acl", "import", str(file))
+    before = cli(node, "acl", "list")
+    assert "imported 0 rules; 3 present already" in cli(node, "acl", "import", str(file))
+    assert cli(node, "acl", "list") == before
+    file.write_text(rules + "user ann\ntopic plant/#\n")
+    done = json.loads(cli(node, "acl", "import", str(file), "--json"))
+    assert (done["imported"], done["present"]) == (1, 3)
+    added = [row for row in json.loads(cli(node, "acl", "list", "--json"))["data"] if row["origin"] == "api"]
+    assert [row.get("username") for row in added] == ["eva", "eva", None, "ann"]
+
+
 def test_a_long_import_keeps_the_order_of_its_rules(gateway, tmp_path):
     node = gateway({"authz": {"no_match": "deny"}})
     topics = [f"t{number}" for number in range(1000)]
