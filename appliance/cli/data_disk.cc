@@ -46,29 +46,16 @@ Result<> copy_to_data_disk(const update::Machine& machine, const std::string& di
 host::HelperAnswer move_to_data_disk(const host::HelperRequest& request, const host::Progress& progress) {
   const auto machine = update::find_machine();
   if (!machine) return update::answer_of(machine.error());
-  const auto disk = update::find_disk(request.text("disk"));
-  if (!disk) return update::answer_of(disk.error());
-  // The lock excludes changes of the configuration, and a second move.
-  auto revisions = host::RevisionLog::open(host::revisions_of(kServiceConfiguration), 2s);
-  if (!revisions) return update::answer_of(revisions.error());
-  bool stopped = false;
-  const auto stop = [&] {
-    stopped = true;
-    return stop_for_copy(*revisions, progress);
+  const auto write = [&](const std::string& disk, update::CopyOptions options) {
+    return copy_to_data_disk(*machine, disk, std::move(options), progress);
   };
-  Result<> moved = copy_to_data_disk(*machine, *disk, {request.flag("overwrite"), {}, stop}, progress);
-  if (!stopped) return update::answer_of(moved.error());
-  // Only the record counts, also if its write has reported an error.
-  if (host::has_data_disk()) moved = host::attach_data_disk();
-  host::HelperAnswer answer = moved ? host::HelperAnswer{kDone,
-                                                         "The data are on " + *disk + ". The old copy is being erased.",
-                                                         {{"schema", 1}, {"disk", *disk}}}
-                                    : update::answer_of(moved.error());
-  if (const auto resumed = host::cancel_move(); !resumed) {
-    answer.exit = kFailed;
-    answer.text += "\nthe node has not started again: " + resumed.error().to_string();
-  }
-  return answer;
+  const auto conclude = [](const std::string& disk, const Result<>& written) -> host::HelperAnswer {
+    // Only the record counts, also if its write has reported an error.
+    const Result<> moved = host::has_data_disk() ? host::attach_data_disk() : written;
+    if (!moved) return update::answer_of(moved.error());
+    return {kDone, "The data are on " + disk + ". The old copy is being erased.", {{"schema", 1}, {"disk", disk}}};
+  };
+  return copy_to_disk(request, progress, {.write = write, .conclude = conclude, .resumes = true});
 }
 
 Result<> unlock_data_disk(host::HelperRequest& request) {

@@ -1,16 +1,28 @@
 // The action of `posthouse image install`: moves the system, the settings and the events of this machine to a disk.
 #pragma once
 
+#include <functional>
+#include <string>
+
 #include "host/helper/helper.h"
-#include "host/revisions/revision_log.h"
+#include "host/update/copy.h"
 
 namespace ph::cli {
 
 void add_install_action(host::HelperActions& actions);
 
-/// Stops the services that change data or settings. The copy gets the configuration in use, which its first start must
-/// not take back, so a pending revision is confirmed.
-Result<> stop_for_copy(host::RevisionLog& revisions, const host::Progress& progress);
+/// The steps in which `image install` and `system data-disk` differ.
+struct DiskCopy {
+  /// Writes the disk. `options` lacks only the data; a success must have called its stop_writers.
+  std::function<Result<>(const std::string& disk, update::CopyOptions options)> write;
+  /// Gets the outcome of `write`, if the node was stopped for it.
+  std::function<host::HelperAnswer(const std::string& disk, const Result<>& written)> conclude;
+  bool resumes = false;  // the node starts again also after a success
+};
+
+/// Copies to the disk of the request. The node stops as late as possible, and starts again after a failure.
+host::HelperAnswer copy_to_disk(const host::HelperRequest& request, const host::Progress& progress,
+                                const DiskCopy& copy);
 
 /// On a medium that was copied, refuses the actions whose changes the new disk would lack. Call it last.
 void refuse_changes_after_install(host::HelperActions& actions);
