@@ -46,7 +46,8 @@ def test_every_verb_accepts_the_common_options(program):
     assert len(commands) > 50
     for command in commands:
         done = run(program, *command, "--socket", "/none", "--config", "/none", "--help")
-        assert done.returncode == 0 and "Usage: " in done.stdout, (command, done)
+        usage = done.stdout.replace(" [OPTIONS]", "")  # an unknown verb would get the usage of its group
+        assert done.returncode == 0 and f"Usage: {program} {' '.join(command)}" in usage, (command, done)
 
 
 def test_the_configuration_names_the_socket(net):
