@@ -3,6 +3,7 @@
 #include <fcntl.h>
 #include <link.h>
 #include <malloc.h>
+#include <sys/auxv.h>
 #include <sys/mman.h>
 #include <unistd.h>
 
@@ -15,6 +16,7 @@
 #include <string_view>
 
 #include "io/control_group.h"
+#include "io/text_file.h"
 
 namespace ph::io {
 namespace {
@@ -53,11 +55,18 @@ int release_loader_tables(dl_phdr_info* object, size_t, void*) {
   return 0;
 }
 
-/// Many libraries run only their constructors: on Debian 13, librdkafka brings curl, GnuTLS and Kerberos with it.
-/// Two objects have no path here, and stay: the program, with the breakpoints of a debugger, and the vDSO, which an
-/// emulator may keep in anonymous memory.
-int release_library_code(dl_phdr_info* object, size_t, void*) {
-  if (!std::string_view(object->dlpi_name).contains('/') || has_text_relocations(*object)) return 0;
+/// Returns true unless the kernel says that no debugger is attached.
+bool may_have_breakpoints() {
+  return !read_bytes("/proc/self/status").value_or("").contains("\nTracerPid:\t0\n");
+}
+
+/// Much code runs only at the start, such as the reader of the configuration and the constructors of libraries. Two
+/// objects have no path here. The program stays under a debugger, whose breakpoints would be lost. The vDSO always
+/// stays, because an emulator may keep it in anonymous memory.
+int release_code(dl_phdr_info* object, size_t, void*) {
+  const bool is_program = reinterpret_cast<uintptr_t>(object->dlpi_phdr) == ::getauxval(AT_PHDR);
+  if (is_program ? may_have_breakpoints() : !std::string_view(object->dlpi_name).contains('/')) return 0;
+  if (has_text_relocations(*object)) return 0;
   for (const Segment& segment : std::span(object->dlpi_phdr, object->dlpi_phnum))
     if (segment.p_type == PT_LOAD && (segment.p_flags & PF_W) == 0) release_pages(*object, segment);
   return 0;
@@ -93,7 +102,7 @@ void release_memory() {
   ::dl_iterate_phdr(release_loader_tables, nullptr);
   // The code that is in use returns at once, so a repeat would only cost page faults.
   static std::atomic_flag code_released;
-  if (!code_released.test_and_set()) ::dl_iterate_phdr(release_library_code, nullptr);
+  if (!code_released.test_and_set()) ::dl_iterate_phdr(release_code, nullptr);
 }
 
 }  // namespace ph::io
