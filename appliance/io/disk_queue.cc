@@ -2,25 +2,24 @@
 
 #include <pthread.h>
 
-#include <boost/asio/post.hpp>
-#include <boost/asio/thread_pool.hpp>
-
 #include "base/log.h"
 #include "base/result.h"
 
 namespace ph::io {
 
-IoDiskQueue::IoDiskQueue(port::Loop& loop) : loop_(loop), thread_(std::make_unique<boost::asio::thread_pool>(1)) {
-  boost::asio::post(*thread_, [] { pthread_setname_np(pthread_self(), "posthouse-disk"); });
-}
+IoDiskQueue::IoDiskQueue(port::Loop& loop) : loop_(loop), thread_([this] { serve(); }) {}
 
 IoDiskQueue::~IoDiskQueue() {
   finish();
 }
 
 void IoDiskQueue::finish() {
-  ended_ = true;
-  thread_->join();
+  {
+    const std::lock_guard lock(mutex_);
+    ended_ = true;
+  }
+  changed_.notify_one();
+  if (thread_.joinable()) thread_.join();
   if (aside_) aside_->finish();
 }
 
@@ -31,16 +30,32 @@ void IoDiskQueue::run_aside(port::Task job, port::Task done) {
 
 void IoDiskQueue::run(port::Task job, port::Task done) {
   size_t now_waiting = waiting_.fetch_add(1, std::memory_order_relaxed) + 1;
-  PH_ASSERT(!ended_, "a disk job was given while the disk queue ends");
-  boost::asio::post(*thread_, [this, job = std::move(job), done = std::move(done)]() mutable {
-    job();
-    job = nullptr;
-    waiting_.fetch_sub(1, std::memory_order_relaxed);
-    if (done) loop_.post(std::move(done));
-  });
+  {
+    const std::lock_guard lock(mutex_);
+    PH_ASSERT(!ended_, "a disk job was given while the disk queue ends");
+    jobs_.push_back({std::move(job), std::move(done)});
+  }
+  // Outside of the lock. Otherwise the thread would wake, find the mutex taken, and need a second wake-up.
+  changed_.notify_one();
   if (now_waiting > kDiskBacklogTold && now_waiting % kDiskBacklogTold == 1) {
     backlogs_.fetch_add(1, std::memory_order_relaxed);
     log_warn("disk_fell_behind", {{"jobs", now_waiting}});
+  }
+}
+
+void IoDiskQueue::serve() {
+  pthread_setname_np(pthread_self(), "posthouse-disk");
+  for (;;) {
+    std::unique_lock lock(mutex_);
+    changed_.wait(lock, [this] { return ended_ || !jobs_.empty(); });
+    if (jobs_.empty()) return;
+    Job job = std::move(jobs_.front());
+    jobs_.pop_front();
+    lock.unlock();
+    job.work();
+    job.work = nullptr;
+    waiting_.fetch_sub(1, std::memory_order_relaxed);
+    if (job.done) loop_.post(std::move(job.done));
   }
 }
 

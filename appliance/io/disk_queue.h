@@ -7,13 +7,13 @@
 #pragma once
 
 #include <atomic>
+#include <condition_variable>
+#include <deque>
 #include <memory>
+#include <mutex>
+#include <thread>
 
 #include "port/loop.h"
-
-namespace boost::asio {
-class thread_pool;
-}
 
 namespace ph::io {
 
@@ -41,12 +41,21 @@ class IoDiskQueue final : public port::DiskQueue {
   uint64_t backlogs() const { return backlogs_.load(std::memory_order_relaxed); }
 
  private:
+  struct Job {
+    port::Task work;
+    port::Task done;
+  };
+  void serve();
+
   port::Loop& loop_;
-  std::atomic<bool> ended_{false};
+  std::mutex mutex_;
+  std::condition_variable changed_;
+  std::deque<Job> jobs_;
+  bool ended_ = false;
   std::atomic<size_t> waiting_{0};
   std::atomic<uint64_t> backlogs_{0};
-  std::unique_ptr<boost::asio::thread_pool> thread_;
   std::unique_ptr<IoDiskQueue> aside_;  // null before its first job
+  std::thread thread_;
 };
 
 }  // namespace ph::io
