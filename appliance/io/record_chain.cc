@@ -13,6 +13,8 @@ constexpr size_t kCompressedBodyMax = 4096;
 
 constexpr size_t kCompressedBodyMin = 256;
 constexpr size_t kCompressedChainMax = 32 << 10;  // a longer chain is no trickle, and CPU counts more than pages
+// A record gains by its matches with earlier ones. Higher levels also build Huffman tables, for a few new bytes.
+constexpr int kChainLevel = -1;
 
 }  // namespace
 
@@ -40,7 +42,9 @@ std::optional<std::string> RecordChain::compress(ByteView body) {
     return std::nullopt;
   if (!contexts_->writer) contexts_->writer.reset(ZSTD_createCCtx());
   ZSTD_CCtx* const context = contexts_->writer.get();
-  if (!context || ZSTD_isError(ZSTD_CCtx_refPrefix(context, history_.data(), history_.size()))) return std::nullopt;
+  if (!context || ZSTD_isError(ZSTD_CCtx_setParameter(context, ZSTD_c_compressionLevel, kChainLevel)) ||
+      ZSTD_isError(ZSTD_CCtx_refPrefix(context, history_.data(), history_.size())))
+    return std::nullopt;
   std::string frame(ZSTD_compressBound(body.size()), '\0');
   const size_t size = ZSTD_compress2(context, frame.data(), frame.size(), body.data(), body.size());
   if (ZSTD_isError(size) || size >= body.size()) return std::nullopt;
