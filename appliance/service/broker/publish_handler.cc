@@ -255,6 +255,8 @@ void PublishHandler::tap(ClientConnection& connection, uint16_t packet_id, const
   }
   const PublishResult accepted{uid, packet_id, message->qos, true, stored ? message->number : 0, stored};
   if (view.qos == 1) event.publisher.sync_wait = sync_wait(connection);
+  if (view.qos == 1 && !view.retain && !context_.hub && !router_.has_subscriber(view.topic))
+    return tap_only(std::move(event), connection.client->session->key(), accepted);
   if (event.publisher.sync_wait > Duration::zero())
     return tap_sharing_sync(std::move(event), std::make_shared<Tapped>(Tapped{connection.client->session->key(),
                                                                               message, accepted, std::move(place)}));
@@ -266,6 +268,16 @@ void PublishHandler::tap(ClientConnection& connection, uint16_t packet_id, const
         result.accepted = outcome.has_value();
         context_.loop.post([this, message, key, result, held = std::move(place)] { on_tapped(key, message, result); });
       });
+}
+
+/// Stores a message that has no subscriber here, as most messages of a gateway. It counts as routed when it arrives, so
+/// this worker need not be woken when it is written, but only for its PUBACK.
+void PublishHandler::tap_only(port::Message event, std::string key, const PublishResult& accepted) {
+  context_.tap->take(std::move(event), {}, [this, key = std::move(key), accepted](const Result<>& outcome) mutable {
+    PublishResult result = accepted;
+    result.accepted = outcome.has_value();
+    context_.loop.post([this, of = std::move(key), result] { results_.finish(of, result); });
+  });
 }
 
 /// Ends the connection if a route refuses a message with QoS 0. `posthouse publish` takes the answer to its next ping

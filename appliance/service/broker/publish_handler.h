@@ -81,6 +81,7 @@ class PublishHandler {
   mqtt::ReasonCode answer_now(const ClientConnection& connection, const Fanout& fanout) const;
 
   void tap(ClientConnection& connection, uint16_t packet_id, const session::MessageView& view, RetainedPlace place);
+  void tap_only(port::Message event, std::string key, const PublishResult& accepted);
   void tap_reporting(ClientConnection& connection, port::Message event);
   Duration sync_wait(ClientConnection& connection) const;
   void tap_sharing_sync(port::Message event, std::shared_ptr<Tapped> tapped);
