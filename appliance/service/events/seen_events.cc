@@ -246,6 +246,20 @@ void SeenEvents::pin(Page& page) {
   if (page.pending++ == 0) idle_.erase(page.idle);
 }
 
+/// Adds a mark, and pins its page. The messages of a frame follow each other, and each marks a page and then a slice.
+/// So a mark that continues one of the last two extends it, and the frame needs only a few.
+void SeenEvents::note(Pages::value_type& entry, link::Range range, Marks& marks) {
+  auto& list = marks.list_;
+  for (size_t back = 1; back <= std::min<size_t>(list.size(), 2); ++back) {
+    Marks::Mark& earlier = list[list.size() - back];
+    if (earlier.range.last != range.first || earlier.page != entry.first) continue;
+    earlier.range.last = range.last;
+    return;
+  }
+  pin(entry.second);
+  list.push_back({entry.first, range});
+}
+
 void SeenEvents::unpin(const std::string& name) {
   auto it = cache_.find(name);
   if (--it->second.pending == 0) it->second.idle = idle_.insert(idle_.end(), &it->first);
@@ -272,9 +286,8 @@ std::vector<link::Range> SeenEvents::unseen(std::string_view scope, event::Block
 void SeenEvents::mark(std::string_view scope, event::BlockKind kind, const event::EventId& id, Marks& marks,
                       const event::Block* sample) {
   const auto add = [&](Pages::value_type& to, link::Range range) {
-    pin(to.second);
     to.second.ranges.add(range.first, range.last);
-    marks.list_.push_back({to.first, range});
+    note(to, range, marks);
   };
   bool sampled = false;
   for_each_page(scope, kind, id, [&](Pages::value_type& whole, link::Range range) {
@@ -302,12 +315,11 @@ void SeenEvents::mark(std::string_view scope, event::BlockKind kind, const event
 void SeenEvents::keep_recent(std::string_view scope, const event::Block& block, Marks& marks) {
   const uint64_t size = slice_size(block.kind);
   for (std::optional<uint64_t> at = block.id.first; at;) {
-    auto& [name, slice] = *page(slice_name(scope, block, *at));
+    Pages::value_type& entry = *page(slice_name(scope, block, *at));
     const link::Range positions{*at, *at + std::min(block.id.last - *at, size - *at % size)};
-    at = slice.samples.keep(block, positions);
+    at = entry.second.samples.keep(block, positions);
     if (positions.last == block.id.last) at.reset();
-    pin(slice);
-    marks.list_.push_back({name, positions});
+    note(entry, positions, marks);
   }
   if (block.atomic() || block.events <= PageSamples::kKeptLines) return;
   const uint64_t last = last_event_before(block, block.id.last);

@@ -168,6 +168,7 @@ class SeenEvents {
   bool recent_differs(std::string_view scope, const event::Block& block);
   Pages::iterator page(const std::string& name);
   void pin(Page& page);
+  void note(Pages::value_type& entry, link::Range range, Marks& marks);
   void unpin(const std::string& name);
   void evict();
   std::string key(uint64_t generation, std::string_view name) const;

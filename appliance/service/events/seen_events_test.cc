@@ -195,6 +195,19 @@ TEST_F(SeenTest, what_a_failed_group_marked_is_not_seen_and_nothing_else_is_take
   EXPECT_THAT(seen->unseen("s", BlockKind::lines, id(0, 200)), ElementsAre(Range{100, 200}));
 }
 
+TEST_F(SeenTest, a_failed_frame_takes_back_each_of_its_messages_and_no_other) {
+  take_numbered(BlockKind::message, 4100, 4105);
+  SeenEvents::Marks marks;
+  for (uint64_t number = 4070; number < 4140; ++number) {  // over the edges of a page and of several slices
+    const event::Block block = numbered(BlockKind::message, number);
+    seen->mark("r/a", block.kind, block.id, marks, &block);
+  }
+  EXPECT_THAT(seen->unseen("r/a", BlockKind::message, id(4070, 4140)), IsEmpty());
+  seen->undo(marks);
+  EXPECT_THAT(seen->unseen("r/a", BlockKind::message, id(4070, 4140)),
+              ElementsAre(Range{4070, 4100}, Range{4105, 4140}));
+}
+
 TEST_F(SeenTest, a_run_of_lines_over_the_edge_of_a_page_is_one_run) {
   const uint64_t edge = uint64_t{1} << 24;
   take("s", BlockKind::lines, id(edge - 10, edge + 10));
