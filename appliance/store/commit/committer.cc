@@ -116,6 +116,7 @@ void Committer::request(std::vector<Participant*> needs, port::WriteBatch entrie
 
 void Committer::request_shared(std::vector<Participant*> needs, port::WriteBatch entries,
                                std::move_only_function<void(const Result<>&)> done, Sharing sharing) {
+  if (sharing.wait_max <= Duration::zero()) sharers_.hurried_until = loop_.now() + kUnsyncedMax;
   const Duration wait = std::min(sharing.wait_max, shared_wait());
   if (wait <= Duration::zero()) return request(std::move(needs), std::move(entries), std::move(done));
   for (Participant* p : needs) touch(*p);
@@ -179,6 +180,11 @@ void Committer::add(Request request, Start start) {
 void Committer::after_next_sync(port::Task done) {
   next_sync_.tasks.push_back(std::move(done));
   sync_by(next_sync_.previous + kUnsyncedMax);
+}
+
+void Committer::after_sharers(port::Task task) {
+  if (sharers_.requests.empty() || loop_.now() < sharers_.hurried_until) return task();
+  sharers_.requests.push_back({.done = [then = std::move(task)](const Result<>&) mutable { then(); }});
 }
 
 void Committer::sync_by(Instant deadline) {

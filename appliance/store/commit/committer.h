@@ -119,7 +119,11 @@ class Committer {
   void request_alone_shared(port::WriteBatch entries, port::Task done);
   /// Runs `done` when the writes that the store has now are durable. They share the next sync, within kUnsyncedMax.
   void after_next_sync(port::Task done);
-  /// Begins that sync now.
+  /// Runs `task` when the requests that now wait for a shared sync have their answers. It neither causes nor hastens a
+  /// sync. The task runs at once if none waits, or if a sender has had no time to share a sync within the last second:
+  /// that sender may be waiting for the task, too, as one with ack = "far" does for a cursor.
+  void after_sharers(port::Task task);
+  /// Begins the next sync now, if writes wait for it.
   void hurry();
   /// Runs `done` when all that a reader can have seen is durable: at once, or after a sync that begins now. It does not
   /// wait for a disk that fails.
@@ -188,6 +192,7 @@ class Committer {
     std::vector<Request> requests;
     size_t alone = 0;  // those of request_alone_shared() that are unanswered, whether they are written or not
     Instant deadline{};
+    Instant hurried_until{};  // for after_sharers()
     std::unique_ptr<port::Timer> timer;
   } sharers_;
   SyncBudget budget_;

@@ -194,6 +194,34 @@ TEST_F(SharedSyncs, a_sender_in_a_hurry_a_reader_or_the_setting_ends_the_wait) {
   EXPECT_EQ(answers, "abcde!ffffff");
 }
 
+TEST_F(SharedSyncs, a_task_follows_the_events_that_wait_and_causes_no_sync) {
+  use_up_the_budget();
+  committer.after_sharers([this] { answers += "1"; });
+  share("a");
+  committer.after_sharers([this] { answers += "2"; });
+  loop.advance(99ms);
+  EXPECT_EQ(answers, "1");
+  loop.advance(2s);
+  EXPECT_EQ(answers, "1a2");
+  EXPECT_EQ(store.syncs, 6U);
+}
+
+TEST_F(SharedSyncs, no_task_waits_for_a_second_after_a_sender_in_a_hurry) {
+  use_up_the_budget();
+  share("a", {.wait_max = {}});
+  share("b");
+  committer.after_sharers([this] { answers += "1"; });
+  EXPECT_EQ(answers, "a1");
+  loop.advance(2s);
+  answers.clear();
+  use_up_the_budget();
+  share("c");
+  committer.after_sharers([this] { answers += "2"; });
+  EXPECT_EQ(answers, "");
+  loop.advance(100ms);
+  EXPECT_EQ(answers, "c2");
+}
+
 TEST_F(SharedSyncs, a_failed_group_does_not_fail_or_overtake_those_that_wait) {
   use_up_the_budget();
   share("a");
