@@ -5,7 +5,9 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <span>
 #include <string>
+#include <vector>
 
 #include "base/bytes.h"
 #include "base/ids.h"
@@ -118,6 +120,10 @@ class MessageSink {
   /// The event plane keeps the hop list: a message from a sink becomes an event again only if a route leads to a site
   /// that is not on the list.
   virtual void publish(Message message, std::move_only_function<void(Result<>)> done) = 0;
+  /// Does the same for one or more messages, with one answer for all: the ascending indexes of the refused ones. A sink
+  /// on another thread overrides it, so that the messages cross threads together.
+  using Refused = std::vector<size_t>;
+  virtual void publish_all(std::span<const Message> messages, std::move_only_function<void(Refused)> done);
   /// Returns the sessions of gateways (commands.h); null: the sink has none.
   virtual CommandSource* commands() { return nullptr; }
   /// Returns true if durable sessions store the stream and position of received messages, so that a message that is

@@ -258,18 +258,51 @@ void Broker::settle(StreamId stream, uint64_t upto, port::WriteBatch cursor, por
 }
 
 void Broker::publish(port::Message message, std::move_only_function<void(Result<>)> done) {
-  auto answer = [loop = event_loop_, done = std::move(done)](Result<> result) mutable {
-    loop->post([done = std::move(done), result = std::move(result)]() mutable { done(std::move(result)); });
-  };
+  Result<PublishedEvent> event = admit(std::move(message));
+  if (event) return hand_over({std::move(*event)}, [then = std::move(done)]() mutable { then({}); });
+  event_loop_->post([then = std::move(done), why = std::move(event).error()]() mutable { then(std::unexpected(why)); });
+}
+
+void Broker::publish_all(std::span<const port::Message> messages, std::move_only_function<void(Refused)> done) {
+  std::vector<PublishedEvent> events;
+  events.reserve(messages.size());
+  Refused refused;
+  for (size_t i = 0; i < messages.size(); ++i) {
+    if (Result<PublishedEvent> event = admit(messages[i]))
+      events.push_back(std::move(*event));
+    else
+      refused.push_back(i);
+  }
+  hand_over(std::move(events),
+            [then = std::move(done), list = std::move(refused)]() mutable { then(std::move(list)); });
+}
+
+/// Publishes the events on their worker. `done` runs on the event loop when every session has them.
+void Broker::hand_over(std::vector<PublishedEvent> events, port::Task done) {
+  if (events.empty()) return event_loop_->post(std::move(done));  // the worker may be the reason for their refusal
+  const auto all = std::make_shared<PublishCompletion>(
+      [loop = event_loop_, then = std::move(done)]() mutable { loop->post(std::move(then)); });
+  Worker& worker = *workers_[kEventWorker];
+  worker.context().loop.post([&worker, &links = *links_, all, list = std::move(events)]() mutable {
+    for (PublishedEvent& event : list) {
+      all->hold();
+      worker.publish_event(std::move(event), links, [all] { all->release(); });
+    }
+    all->release();
+  });
+}
+
+/// Returns the message as the workers take it. Errors: those of publish().
+Result<PublishedEvent> Broker::admit(port::Message message) {
   if (!mqtt::topic_valid(message.topic) || !mqtt::utf8_valid(message.topic) || message.topic.size() > UINT16_MAX ||
       message.qos > 2)
-    return answer(fail(errors::bad_topic, message.topic));
+    return fail(errors::bad_topic, message.topic);
   Worker& worker = *workers_[kEventWorker];
   // The caller may publish further messages before it has the answer. They would overtake the refused one.
   const auto refuse = [&](const char* why) {
     const uint64_t stream = message.stream.value;
     if (stream != 0 && refused_.insert(stream).second) event_loop_->post([this, stream] { refused_.erase(stream); });
-    answer(fail(errors::busy, why));
+    return fail(errors::busy, why);
   };
   if (refused_.contains(message.stream.value)) return refuse("an earlier message was refused");
   if (stopping_ && message.from_link) return refuse("the node is stopping");
@@ -301,10 +334,7 @@ void Broker::publish(port::Message message, std::move_only_function<void(Result<
     m->path = link::RetainedPath::of_subscription({}).with_bucket(0);
   }
   m->origin = origin;
-  worker.context().loop.post(
-      [&worker, &links = *links_, kind, age, m = std::move(m), answer = std::move(answer)]() mutable {
-        worker.publish_event(m, age, kind, links, [answer = std::move(answer)]() mutable { answer({}); });
-      });
+  return PublishedEvent{std::move(m), age, kind};
 }
 
 }  // namespace ph::broker

@@ -37,6 +37,8 @@ struct NodeIndexes;
 class QueueEviction;
 class Worker;
 
+struct PublishedEvent;
+
 /// The loop of a worker, and the network on this loop.
 struct WorkerPlace {
   port::Loop* loop = nullptr;
@@ -95,6 +97,7 @@ class Broker final : public port::MessageSink {
   /// port::MessageSink, on the event loop. Messages keep their order. Errors: broker.busy (try again later),
   /// broker.bad_topic. After broker.busy, the messages of the same stream get it too, until the caller has that answer.
   void publish(port::Message message, std::move_only_function<void(Result<>)> done) override;
+  void publish_all(std::span<const port::Message> messages, std::move_only_function<void(Refused)> done) override;
   port::CommandSource* commands() override { return commands_.get(); }
   bool remembers() const override { return journal_ != nullptr; }
   void settle(StreamId stream, uint64_t upto, port::WriteBatch cursor, port::Task done, bool synced) override;
@@ -121,6 +124,8 @@ class Broker final : public port::MessageSink {
  private:
   struct CutShort;
   struct Ending;
+  Result<PublishedEvent> admit(port::Message message);
+  void hand_over(std::vector<PublishedEvent> events, port::Task done);
   Result<> recover_sessions(std::vector<Ending>& ending, std::vector<CutShort>& cut_short);
   Result<> recover_retained();
   Result<> recover_delayed(std::vector<CutShort>& cut_short);

@@ -29,6 +29,13 @@ enum class EventKind : uint8_t {
 };
 EventKind event_kind(const port::Message& message);
 
+/// A message of the event plane on its way to kEventWorker.
+struct PublishedEvent {
+  std::shared_ptr<session::Message> message;
+  Duration age{};
+  EventKind kind = EventKind::local;
+};
+
 class LinkMessages {
  public:
   static constexpr Duration kClientsReturn = std::chrono::minutes(2);  // the longest back-off of a Paho client

@@ -82,6 +82,21 @@ TEST_P(SinkOnWorkers, messages_of_different_topics_keep_their_order) {
   EXPECT_EQ(read(a), numbers(0, 50));
 }
 
+TEST_P(SinkOnWorkers, many_messages_get_one_answer_when_the_last_is_queued) {
+  MqttClient& a = subscriber("id=a", 1);
+  std::vector<port::Message> messages;
+  for (int i = 0; i < 100; ++i) {
+    if (i == 7) messages.push_back({.topic = "t/#", .qos = 1});
+    messages.push_back({.topic = "t/" + std::to_string(i), .payload = Slice(std::to_string(i)), .qos = 1});
+  }
+  std::vector<std::vector<size_t>> answers;
+  rig.broker->publish_all(messages, [&](std::vector<size_t> refused) { answers.push_back(std::move(refused)); });
+  rig.run();
+  EXPECT_TRUE(answers.empty()) << "the subscriber has not read yet";
+  EXPECT_EQ(read(a), numbers(0, 100));
+  EXPECT_EQ(answers, std::vector<std::vector<size_t>>{{7}});
+}
+
 TEST_P(SinkOnWorkers, commands_are_answered_without_waiting_for_a_slow_client) {
   MqttClient& a = subscriber("id=a", 1);
   for (int i = 0; i < 100; ++i)

@@ -115,10 +115,10 @@ void Worker::remove(const ClientConnection& connection) {
   connections_.remove(id);
 }
 
-void Worker::publish_event(const session::MessagePtr& message, Duration age, EventKind kind, LinkMessages& links,
-                           port::Task done) {
-  auto stamped = std::make_shared<session::Message>(*message);
-  stamped->received = context_.loop.now() - age;
+void Worker::publish_event(PublishedEvent event, LinkMessages& links, port::Task done) {
+  auto stamped = std::move(event.message);
+  const EventKind kind = event.kind;
+  stamped->received = context_.loop.now() - event.age;
   using Arrival = RetainedStore::Arrival;
   const Arrival arrival = retained_.admit(stamped);
   if (arrival == Arrival::known || arrival == Arrival::relabelled) return done();
@@ -148,7 +148,7 @@ void Worker::publish_event(const session::MessagePtr& message, Duration age, Eve
   }
   // The message has lost against the present value of its topic. A subscriber that shows the last message would keep
   // showing the old state, so it gets that value again.
-  retained_.repeat(message->topic, route, [completion] { completion->release(); });
+  retained_.repeat(stamped->topic, route, [completion] { completion->release(); });
 }
 
 // --- time

@@ -69,8 +69,7 @@ class Worker final : public JournalMember, private WorkerMail::Owner {
   /// Changes the options. `at`: reserved addresses of the listeners.
   void set_options(const BrokerOptions& fresh, const std::vector<port::Endpoint>& at);
   /// Publishes a message of the event plane. `done` runs on any thread when every session has it.
-  void publish_event(const session::MessagePtr& message, Duration age, EventKind kind, LinkMessages& links,
-                     port::Task done);
+  void publish_event(PublishedEvent event, LinkMessages& links, port::Task done);
   void set_tokens(TokenOptionsPtr tokens) {
     authenticator_.set_tokens(std::move(tokens));
     policy_.review_logins();
