@@ -160,6 +160,7 @@ Result<> Targets::open_mqtt(const TargetsContext& context) {
               relay::fill_node(t.text, node.site, node.name), *s, *context.broker, context.ports.loop, context.tap,
               node.site, t.envelope ? std::optional(here) : std::nullopt, context.cluster);
           target->clock = &context.storage.clock();
+          target->committer = &context.storage.committer();
           target->sender_of = std::bind_front(&relay::CommandSwitch::sender_of, commands_.get());
           if (context.retained)
             target->retained = {

@@ -91,6 +91,24 @@ def test_both_sites_share_their_syncs_and_all_messages_arrive_in_order(net):
     assert by_device(stored()) == by_device(devices.sent)
 
 
+def test_messages_without_a_subscriber_at_their_gateway_are_synced_first_and_arrive_once(net):
+    far, edge = sites(net)
+    subscriber = Session(far.mqtt_port, "subscriber", clean=True)
+    subscriber.subscribe("shop/#", 0)
+    devices = Devices(edge)
+    with Trace(edge) as at_edge:
+        devices.publish(MESSAGES)
+    assert acknowledged_after_their_syncs(at_edge.calls) == MESSAGES
+    assert sorted(subscriber.message().payload for _ in devices.sent) == devices.sent
+
+    # The target's cursor has kept up, so a crash at rest repeats nothing.
+    far.kill()
+    subscriber = Session(far.start().mqtt_port, "subscriber", clean=True)
+    subscriber.subscribe("shop/#", 0)
+    devices.publish(1)
+    assert subscriber.message().payload == devices.sent[-1]
+
+
 def test_retained_messages_for_an_offline_session_share_their_syncs(net):
     node = net.node("one", listener=True, broker={"workers": 2}).start()
     away = Session(node.mqtt_port, "away")

@@ -88,6 +88,7 @@ void MqttTarget::start() {
 
 void MqttTarget::stop() {
   phase_ = Phase::stopped;
+  settle_published();
   retry_->cancel();
   if (published && drained()) published->remove();
 }
@@ -101,8 +102,9 @@ void MqttTarget::pump() {
   batch_ = port::batch_of(source_.next(kMqttBatchBytes));
   if (!batch_) return;
   if (!sink_.remembers() || begun_ == batch_->stream) return publish_batch();
+  settle_published();
   begun_ = batch_->stream;
-  settle(batch_->first, 0, [this] { publish_batch(); });
+  settle({batch_->stream, batch_->first}, [this] { publish_batch(); });
 }
 
 void MqttTarget::publish_batch() {
@@ -119,19 +121,23 @@ bool MqttTarget::needs_mark(const Piece& piece) const {
          !piece.offered;
 }
 
-/// Commits the cursor at `upto`, which is answered.
-void MqttTarget::settle(uint64_t upto, uint64_t events, port::Task then) {
+/// Commits the cursor behind messages that are answered.
+void MqttTarget::settle(Progress progress, port::Task then) {
   ++settling_;
-  const StreamId stream = batch_->stream;
-  auto settled = guarded(alive_, [this, stream, upto, then = std::move(then)]() mutable {
+  auto settled = guarded(alive_, [this, progress, then = std::move(then)]() mutable {
     --settling_;
-    source_.far_advanced(stream, upto);
+    source_.far_advanced(progress.stream, progress.upto);
     if (phase_ != Phase::stopped) then();
   });
-  port::in_turn(source_, [this, stream, upto, events, done = std::move(settled)]() mutable {
+  port::in_turn(source_, [this, progress, done = std::move(settled)]() mutable {
+    const auto [stream, upto, events] = progress;
     sink_.settle(stream, upto, source_.advance_entries(stream, upto, events), std::move(done),
                  !source_.syncs_before_release());
   });
+}
+
+void MqttTarget::settle_published() {
+  if (const auto progress = std::exchange(unsettled_, std::nullopt)) settle(*progress, [this] { pump_.soon(); });
 }
 
 std::string MqttTarget::topic_of(const event::Block& block) const {
@@ -355,25 +361,32 @@ void MqttTarget::publish_slice() {
   const Duration waited = now - std::exchange(slice_.aged_at, now);
   for (port::Message& message : slice_.messages)
     if (message.retain || message.expiry_seconds_plus_one != 0) message.age += waited;
-  outstanding_ = slice_.messages.size();
-  for (size_t i = 0; i < slice_.messages.size(); ++i)
-    sink_.publish(slice_.messages[i], guarded(alive_, [this, i](const Result<>& outcome) { answered(i, outcome); }));
+  sink_.publish_all(slice_.messages,
+                    guarded(alive_, [this](const std::vector<size_t>& refused) { answered(refused); }));
 }
 
-void MqttTarget::answered(size_t index, const Result<>& outcome) {
-  if (!outcome) slice_.refused.push_back(index);
-  if (--outstanding_ > 0 || phase_ == Phase::stopped) return;
-  if (slice_.refused.empty()) return next_slice();
-  std::ranges::sort(slice_.refused);
+void MqttTarget::answered(const std::vector<size_t>& refused) {
+  if (phase_ == Phase::stopped) return;
+  if (refused.empty()) return next_slice();
   std::vector<port::Message> again;
-  for (size_t i : std::exchange(slice_.refused, {})) again.push_back(std::move(slice_.messages[i]));
+  again.reserve(refused.size());
+  for (const size_t i : refused) again.push_back(std::move(slice_.messages[i]));
   slice_.messages = std::move(again);
   wait_and([this] { publish_slice(); });
 }
 
+/// A link brings a message every 10 ms, and their acknowledgements wait for one shared sync. A cursor behind each
+/// message would cost two searches in the store, a write, and a far acknowledgement that wakes the sender. So one
+/// cursor follows that sync. The sender has its own copies until then, and loses no time.
 void MqttTarget::batch_published() {
   if (sink_.remembers()) {
-    settle(batch_->last, batch_->events, [this] { pump_.soon(); });
+    const std::optional<Progress> earlier = unsettled_;
+    PH_ASSERT(!earlier || earlier->stream == batch_->stream, "pump() settles a stream before it begins another");
+    unsettled_ = {batch_->stream, batch_->last, batch_->events + (earlier ? earlier->events : 0)};
+    if (!committer || !source_.syncs_before_release())
+      settle_published();
+    else if (!earlier)
+      committer->after_sharers(guarded(alive_, [this] { settle_published(); }));
   } else {
     source_.advanced(batch_->stream, batch_->last, batch_->events, 0);
     source_.far_advanced(batch_->stream, batch_->last);

@@ -63,11 +63,11 @@ class MqttTarget final : public Output {
   void start() override;
   /// Takes no more events. Those that it has are published until stop(): see drained().
   void finish() override { phase_ = std::max(phase_, Phase::finishing); }
-  bool drained() const override { return !batch_ && settling_ == 0; }
+  bool drained() const override { return !batch_ && !settling(); }
   /// Publishes nothing more. Subscribers without a durable session get the messages of an unfinished batch again.
   void stop() override;
   /// Returns true while a cursor is committed.
-  bool settling() const override { return settling_ > 0; }
+  bool settling() const override { return settling_ > 0 || unsettled_; }
 
   /// What the broker must know of a block to keep it from gateways: the members of port::Message with these names.
   struct Sender {
@@ -92,6 +92,7 @@ class MqttTarget final : public Output {
   };
   Retained retained;
   std::unique_ptr<PublishedMark> published;  // null: the source has no events of links
+  commit::Committer* committer = nullptr;    // of the node; null: each batch commits its own cursor
   /// Returns the name of this target in RemoteWills.
   uint64_t id() const;
   /// Sets the {sender} of the events that have entered at this node.
@@ -120,6 +121,13 @@ class MqttTarget final : public Output {
     }
   };
 
+  /// A step of the cursor.
+  struct Progress {
+    StreamId stream;
+    uint64_t upto = 0;
+    uint64_t events = 0;
+  };
+
   void pump();
   void unpack();
   void next_slice();
@@ -133,9 +141,10 @@ class MqttTarget final : public Output {
   void passed_on();
   void wait_and(port::Task then);
   void publish_batch();
-  void settle(uint64_t upto, uint64_t events, port::Task then);
+  void settle(Progress progress, port::Task then);
+  void settle_published();
   void publish_slice();
-  void answered(size_t index, const Result<>& outcome);
+  void answered(const std::vector<size_t>& refused);
   void batch_published();
 
   std::string template_;
@@ -151,8 +160,7 @@ class MqttTarget final : public Output {
   /// The messages that the broker is accepting.
   struct Sending {
     std::vector<port::Message> messages;
-    std::vector<size_t> refused;  // to be offered again
-    Instant aged_at{};            // the time at which the messages had their `age`
+    Instant aged_at{};  // the time at which the messages had their `age`
   };
   Sending slice_;
   struct PassedOn {
@@ -163,6 +171,7 @@ class MqttTarget final : public Output {
   size_t outstanding_ = 0;
   StreamId begun_;       // the stream whose first position here is on disk, so that it has the same name after a crash
   size_t settling_ = 0;  // commits of the cursor in progress
+  std::optional<Progress> unsettled_;  // of published batches whose commit has not begun
   std::unique_ptr<port::Timer> retry_;
   Pump pump_{loop_, [this] { pump(); }};
   enum class Phase : uint8_t { running, finishing, stopped };
