@@ -330,7 +330,7 @@ void OutboxFeeder::refused(Stream& stream, Run& run, size_t index, const std::st
   }
 }
 
-/// On a nearly full disk, a spool cannot park. A dead letter would free nothing, and their cap would erase it. So the
+/// On a nearly full disk, a spool cannot park. A dead letter would free nothing, because it stays on that disk. So the
 /// whole spool waits, until a probe finds the topic granted, or can be parked.
 bool OutboxFeeder::deny(Stream& stream, Item& item, const std::string& topic) {
   if (stream.topic.empty()) {
