@@ -30,7 +30,13 @@ set(PH_COLD_ROOMS "^(codec_json|core_(migrate|security|settings|tally))$")  # ex
 find_program(CCACHE ccache)
 if(CCACHE)
   # ccache needs this with precompiled headers. No source uses __DATE__ or __TIME__.
-  set(CMAKE_CXX_COMPILER_LAUNCHER env CCACHE_SLOPPINESS=pch_defines,time_macros ${CCACHE})
+  set(ccache_settings CCACHE_SLOPPINESS=pch_defines,time_macros)
+  # ccache does not recognize GCC under the name `c++`. It would then tie the precompiled headers to the times of their
+  # files, and miss each source in each other checkout.
+  if(CMAKE_CXX_COMPILER_ID STREQUAL GNU)
+    list(APPEND ccache_settings CCACHE_COMPILERTYPE=gcc)
+  endif()
+  set(CMAKE_CXX_COMPILER_LAUNCHER env ${ccache_settings} ${CCACHE})
 endif()
 find_program(MOLD mold)
 if(MOLD AND NOT PH_FUZZ)
