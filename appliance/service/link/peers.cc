@@ -1,11 +1,9 @@
 #include "service/link/peers.h"
 
 #include <algorithm>
-#include <ranges>
 #include <utility>
 
 #include "base/coding.h"
-#include "base/fill_template.h"
 #include "base/log.h"
 #include "base/mask.h"
 #include "base/name.h"
@@ -13,7 +11,6 @@
 #include "codec/event/origin_name.h"
 #include "codec/event/retained_state.h"
 #include "codec/event/self_test.h"
-#include "codec/mqtt/text.h"
 
 namespace ph::relay {
 namespace {
@@ -73,17 +70,8 @@ std::vector<std::string> recently_refused(const RefusedNames& names, Instant now
   return out;
 }
 
-/// Returns true if a filter matches the topic, with `name` for {node}. A name with a wildcard or a slash would widen
-/// the filter, so it only matches filters without {node}.
-bool any_filter_matches(const std::vector<std::string>& filters, std::string_view name, std::string_view topic) {
-  return std::ranges::any_of(filters, [&](const std::string& filter) {
-    if (!filter.contains("{node}")) return mqtt::matches(filter, topic);
-    return is_name(name) && mqtt::matches(fill_template(filter, {{"{node}", name}}), topic);
-  });
-}
-
-bool grants_filter(const PeerRule* rule, std::string_view name, std::string_view topic) {
-  return !rule || !has_topics(*rule) || any_filter_matches(rule->topics, name, topic);
+bool grants_filter(const PeerRules& rules, const PeerRule* rule, std::string_view name, std::string_view topic) {
+  return !rule || !has_topics(*rule) || rules.in_topics(*rule, name, topic);
 }
 
 }  // namespace
@@ -91,13 +79,13 @@ bool grants_filter(const PeerRule* rule, std::string_view name, std::string_view
 Peers::Peers(std::vector<PeerRule> rules, port::Loop& loop, port::KeyedStore& store, commit::Committer& committer,
              const RequestDesk* desk, Statements* statements)
     : rules_(std::move(rules)),
-      restricts_(std::ranges::any_of(rules_, is_restricted)),
+      restricts_(std::ranges::any_of(rules_.all(), is_restricted)),
       loop_(loop),
       store_(store),
       committer_(committer),
       desk_(desk),
       statements_(statements),
-      fixed_names_(fixed_names_of(rules_)) {}
+      fixed_names_(fixed_names_of(rules_.all())) {}
 
 Peers::~Peers() {
   if (statements_) statements_->set_admits(nullptr);
@@ -140,9 +128,9 @@ Result<> Peers::load() {
 }
 
 void Peers::configure(std::vector<PeerRule> rules) {
-  rules_ = std::move(rules);
-  fixed_names_ = fixed_names_of(rules_);
-  restricts_ = std::ranges::any_of(rules_, is_restricted);
+  rules_ = PeerRules(std::move(rules));
+  fixed_names_ = fixed_names_of(rules_.all());
+  restricts_ = std::ranges::any_of(rules_.all(), is_restricted);
   ++revision_;
   for (auto& [node, owner] : owners_) owner.rule = rule_of(owner.name);
   std::erase_if(without_role_, [this](const auto& refused) { return named(refused.first); });
@@ -152,7 +140,7 @@ void Peers::configure(std::vector<PeerRule> rules) {
 }
 
 bool Peers::named(std::string_view name) const {
-  return std::ranges::any_of(rules_,
+  return std::ranges::any_of(rules_.all(),
                              [&](const PeerRule& r) { return names_some(r.name) && mask_matches(r.name, name); });
 }
 
@@ -173,11 +161,6 @@ std::vector<std::string> Peers::without_table() const {
 
 std::vector<std::string> Peers::revoked_origins() const {
   return any_revoked() ? recently_refused(revoked_, loop_.now()) : std::vector<std::string>();
-}
-
-const PeerRule* Peers::rule_of(std::string_view name) const {
-  const auto found = std::ranges::find_if(rules_, [&](const PeerRule& r) { return mask_matches(r.name, name); });
-  return found == rules_.end() ? nullptr : &*found;
 }
 
 std::string Peers::refusal(const port::Peer& peer) {
@@ -259,7 +242,7 @@ std::string_view Peers::assigned_name(const NodeId& node) const {
 
 bool Peers::may_command(std::string_view name, std::string_view topic) const {
   const PeerRule* const rule = is_name(name) ? rule_of(name) : nullptr;
-  return rule && any_filter_matches(rule->send_commands, name, topic);
+  return rule && rules_.in_send_commands(*rule, name, topic);
 }
 
 bool Peers::commands_others(std::string_view name, std::string_view topic) const {
@@ -267,17 +250,7 @@ bool Peers::commands_others(std::string_view name, std::string_view topic) const
   // topics would pass for those of another gateway.
   const PeerRule* const own = rule_of(name);
   if (name.empty() || (own && !own->relay_commands.empty())) return false;
-  const auto is_for_another = [&](const std::string& filter) {
-    if (!filter.contains("{node}")) return mqtt::matches(filter, topic);
-    std::string for_all;
-    for (const auto level : std::views::split(filter, '/'))
-      for_all.append(std::string_view(level).contains("{node}") ? "+" : std::string_view(level)).push_back('/');
-    for_all.pop_back();
-    return mqtt::matches(for_all, topic) && !any_filter_matches({filter}, name, topic);
-  };
-  return std::ranges::any_of(rules_, [&](const PeerRule& rule) {
-    return rule.name != name && std::ranges::any_of(rule.commands, is_for_another);
-  });
+  return rules_.in_commands_of_others(name, topic);
 }
 
 std::string_view Peers::certified_name(const NodeId& sender, const event::Block& block) const {
@@ -343,20 +316,18 @@ bool Peers::may_publish(const NodeId& sender, const event::Block& block, std::st
   if (parties.origin.empty() || trusts(sender, block.id.origin))
     return grants_topic(parties.sender, parties.origin, topic);
   // {node} in the table of an untrusted relay is that relay, and also an origin that has proven its name.
-  const bool of_sender = grants_filter(parties.of_sender, parties.sender, topic) ||
-                         (may_relay(sender, block) && grants_filter(parties.of_sender, parties.origin, topic));
-  return parties.unlisted().empty() && of_sender && grants_filter(parties.of_origin, parties.origin, topic);
+  const bool of_sender = grants_filter(rules_, parties.of_sender, parties.sender, topic) ||
+                         (may_relay(sender, block) && grants_filter(rules_, parties.of_sender, parties.origin, topic));
+  return parties.unlisted().empty() && of_sender && grants_filter(rules_, parties.of_origin, parties.origin, topic);
 }
 
 bool Peers::grants_topic(std::string_view sender, std::string_view origin, std::string_view topic) const {
   if (!restricts_) return true;
   const Parties parties{sender, origin, rule_of(sender), origin.empty() ? nullptr : rule_of(origin)};
   // A gateway must not escape its grant by hiding its name. Only the relay's grant can admit such a message.
-  if (origin.empty() && std::ranges::any_of(rules_, has_topics) &&
-      !(parties.of_sender && has_topics(*parties.of_sender)))
-    return false;
-  return parties.unlisted().empty() && grants_filter(parties.of_sender, origin, topic) &&
-         grants_filter(parties.of_origin, origin, topic);
+  if (origin.empty() && rules_.any_has_topics() && !(parties.of_sender && has_topics(*parties.of_sender))) return false;
+  return parties.unlisted().empty() && grants_filter(rules_, parties.of_sender, origin, topic) &&
+         grants_filter(rules_, parties.of_origin, origin, topic);
 }
 
 Statements::Proof Peers::proof_of(const NodeId& sender, const NodeId& origin) const {

@@ -33,24 +33,12 @@
 #include "port/loop.h"
 #include "port/network.h"
 #include "port/tallies.h"
+#include "service/link/peer_rules.h"
 #include "service/link/request_desk.h"
 #include "service/link/statements.h"
 #include "store/commit/committer.h"
 
 namespace ph::relay {
-
-/// One [[receiver.peer]] table. For each certificate the first rule with a matching name applies.
-struct PeerRule {
-  std::string name;                     // mask of certificate names
-  std::string node_id;                  // hex; belongs to this name, also if another certificate used it before
-  std::vector<std::string> categories;  // masks; empty: every category
-  std::vector<std::string> relays;      // origins: "*", node ids in hex, or masks of the names that own a node id
-  std::vector<std::string> commands{};  // topic filters; {node} is the certificate's name
-  Duration command_expiry{};
-  std::vector<std::string> relay_commands{};  // masks of the gateways whose commands the peer may carry
-  std::vector<std::string> send_commands{};   // topic filters in which its own messages may become commands
-  std::vector<std::string> topics{};          // topic filters of the messages that it may send; empty: all
-};
 
 class Peers {
  public:
@@ -123,7 +111,7 @@ class Peers {
   /// Returns the revoked nodes, each as "NAME with the node id ID", because of which events were recently denied.
   std::vector<std::string> revoked_origins() const;
   /// Returns null if no rule matches the name.
-  const PeerRule* rule_of(std::string_view name) const;
+  const PeerRule* rule_of(std::string_view name) const { return rules_.find(name); }
 
  private:
   struct Owner {
@@ -153,7 +141,7 @@ class Peers {
   void own(const NodeId& node, const std::string& name);
   void remove_oldest(const NodeId& kept, const std::string& name, port::WriteBatch& entries);
 
-  std::vector<PeerRule> rules_;
+  PeerRules rules_;
   uint64_t revision_ = 0;
   bool restricts_;  // any rule has categories or topics
   port::Loop& loop_;

@@ -1,0 +1,90 @@
+#include "service/link/peer_rules.h"
+
+#include <algorithm>
+#include <ranges>
+#include <utility>
+
+#include "base/fill_template.h"
+#include "base/mask.h"
+#include "base/name.h"
+#include "base/result.h"
+#include "codec/mqtt/text.h"
+
+namespace ph::relay {
+namespace {
+
+/// Returns the filter that matches the topics of all nodes.
+std::string for_any_node(std::string_view filter) {
+  std::string out;
+  for (const auto level : std::views::split(filter, '/'))
+    out.append(std::string_view(level).contains("{node}") ? "+" : std::string_view(level)).push_back('/');
+  if (!out.empty()) out.pop_back();
+  return out;
+}
+
+/// A name with a wildcard or a slash would widen the filter, so it only matches filters without {node}.
+bool matches_for_node(const std::string& filter, std::string_view name, std::string_view topic) {
+  if (!filter.contains("{node}")) return mqtt::matches(filter, topic);
+  return is_name(name) && mqtt::matches(fill_template(filter, {{"{node}", name}}), topic);
+}
+
+/// Returns true if `accepts` is true for a filter of the index that may match the topic.
+bool any_candidate(const auto& index, std::string_view topic, const auto& accepts) {
+  bool found = false;
+  index.match(topic, false, [&](const auto& filters) { found = found || std::ranges::any_of(filters, accepts); });
+  return found;
+}
+
+}  // namespace
+
+PeerRules::PeerRules(std::vector<PeerRule> rules) : rules_(std::move(rules)), grants_(rules_.size()) {
+  for (size_t i = 0; i < rules_.size(); ++i) {
+    const PeerRule& rule = rules_[i];
+    const auto add = [i](const std::vector<std::string>& filters, Index& to) {
+      for (const std::string& filter : filters) to.insert(for_any_node(filter)).value.push_back({filter, i});
+    };
+    add(rule.topics, grants_[i].topics);
+    add(rule.send_commands, grants_[i].send_commands);
+    add(rule.commands, commands_);
+    if (rule.name.contains('*'))
+      masks_.push_back(i);
+    else
+      by_name_.emplace(rule.name, i);
+    any_has_topics_ = any_has_topics_ || !rule.topics.empty();
+  }
+}
+
+const PeerRule* PeerRules::find(std::string_view name) const {
+  const auto named = by_name_.find(name);
+  const size_t exact = named == by_name_.end() ? rules_.size() : named->second;
+  for (const size_t i : masks_) {
+    if (i > exact) break;
+    if (mask_matches(rules_[i].name, name)) return &rules_[i];
+  }
+  return exact < rules_.size() ? &rules_[exact] : nullptr;
+}
+
+const PeerRules::Grants& PeerRules::grants_of(const PeerRule& rule) const {
+  const auto number = static_cast<size_t>(&rule - rules_.data());
+  PH_ASSERT(number < rules_.size(), "the rule is one of these");
+  return grants_[number];
+}
+
+bool PeerRules::in_topics(const PeerRule& rule, std::string_view name, std::string_view topic) const {
+  return any_candidate(grants_of(rule).topics, topic,
+                       [&](const Filter& filter) { return matches_for_node(filter.text, name, topic); });
+}
+
+bool PeerRules::in_send_commands(const PeerRule& rule, std::string_view name, std::string_view topic) const {
+  return any_candidate(grants_of(rule).send_commands, topic,
+                       [&](const Filter& filter) { return matches_for_node(filter.text, name, topic); });
+}
+
+bool PeerRules::in_commands_of_others(std::string_view name, std::string_view topic) const {
+  return any_candidate(commands_, topic, [&](const Filter& filter) {
+    if (rules_[filter.rule].name == name || !mqtt::matches(for_any_node(filter.text), topic)) return false;
+    return !filter.text.contains("{node}") || !matches_for_node(filter.text, name, topic);
+  });
+}
+
+}  // namespace ph::relay
