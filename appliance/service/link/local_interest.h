@@ -3,8 +3,8 @@
 //
 // The filters depend on the route of each requested category: for an {mqtt} target, the filters of subscribers,
 // converted back through the topic template; for an upstream, the filters of its remote nodes (Demand); for files,
-// everything. Messages that are published here can also match routes with topics: these add their topics, or with `when
-// = "subscribed"` the filters of their upstream.
+// everything. Messages that are published here can also match routes with topics: these add their topics, or with
+// `forward = "subscribed"` the filters of their upstream.
 //
 // Each filter has the list of nodes on its path, and is not sent to one of them; otherwise two nodes would keep each
 // other's filters alive forever. A filter that "x/#" covers is left out. With more than kInterestMax filters everything

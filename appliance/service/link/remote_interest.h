@@ -1,5 +1,5 @@
-// Demand: the subscription filters of the remote nodes of each upstream, for routes with `when = "subscribed"`. The
-// event plane's loop writes it; all threads may read it.
+// Demand: the subscription filters of the remote nodes of each upstream, for routes with `forward = "subscribed"`.
+// The event plane's loop writes it; all threads may read it.
 //
 // If the filters of an address are unknown, because it never answered or its node does not support it, all messages
 // match. Known filters stay valid during outages and restarts until the address sends new ones. Offline sessions of
