@@ -8,13 +8,17 @@ import argparse
 import contextlib
 import functools
 import pathlib
+import re
 import statistics
 import subprocess
 
 from harness.client import Session
+from harness.pki import Pki
+from harness.waiting import wait_until
 from servers import Absent, Server, find, fresh_net, mosquitto
 
 TREE = pathlib.Path(__file__).resolve().parents[2]
+WARM_UP = 2  # seconds; in the first one of a connection, each message gets a sync of its own
 
 
 def link(net, stack, workers=1):
@@ -24,6 +28,17 @@ def link(net, stack, workers=1):
     near = net.node("near", upstreams={"far": [far.link]}, routes=[{"name": "load", "topics": ["load/#"], "to": ["far"]}],
                     **common).start()
     return [(one.mqtt_port, one.pid) for one in (near, far)]
+
+
+def commands(net, stack):
+    """The other direction: from a datacenter to the devices of a gateway. It needs TLS."""
+    pki, common = Pki(net, "pki"), {"listener": True, "broker": {"workers": 1}}
+    centre = net.node("centre", tls=pki.issue("centre"), routes=[{"name": "all", "to": ["files"]}],
+                      receiver={"peer": [{"name": "shop", "commands": ["load/#"], "command_expiry": "1h"}]}, **common).start()
+    shop = net.node("shop", tls=pki.issue("shop"), routes=[{"name": "up", "topics": ["up/#"], "to": ["centre"]}],
+                    upstreams={"centre": {"addresses": [centre.link], "subscribe": [{"filter": "load/#"}]}}, **common).start()
+    wait_until(lambda: centre.status()["receiver"]["command_channels"] == 1, 30, centre.status)
+    return [(one.mqtt_port, one.pid) for one in (centre, shop)]
 
 
 def mosquitto_bridge(net, stack):
@@ -53,6 +68,10 @@ def flashmq_bridge(net, stack):
     return [near, far]
 
 
+def stored_bytes(*pids):
+    return sum(int(re.search(r"^write_bytes: (\d+)", pathlib.Path(f"/proc/{pid}/io").read_text(), re.M)[1]) for pid in pids)
+
+
 def measure(asked, system, program, rate):
     with fresh_net(program, "sites") as net, contextlib.ExitStack() as stack:
         (near_port, near_pid), (far_port, far_pid) = system(net, stack)
@@ -60,12 +79,15 @@ def measure(asked, system, program, rate):
         probe.subscribe("load/probe", 0)
         Session(near_port, "probe", clean=True).publish("load/probe", b"x", 1)
         probe.message()
+        before = stored_bytes(near_pid, far_pid)
         words = subprocess.check_output(
             [asked.load, f"127.0.0.1:{near_port}", "pair", "qos=1", "payload=100", "publishers=50", f"rate={rate}",
              f"seconds={asked.seconds}", f"pid={near_pid}", f"subscribers_port={far_port}", f"subscribers_pid={far_pid}",
-             f"end_to_end={int(rate == 0)}", "window=100"],
+             f"end_to_end={int(rate == 0)}", "window=100", f"warmup={WARM_UP * 1000}"],
             text=True).split()
-    return dict(zip(words[::2], map(float, words[1::2])))
+        stored = stored_bytes(near_pid, far_pid) - before
+    figures = dict(zip(words[::2], map(float, words[1::2])))
+    return {**figures, "stored": stored / (figures["sent_per_s"] * (asked.seconds + WARM_UP))}
 
 
 def main():
@@ -76,9 +98,10 @@ def main():
     parser.add_argument("--rates", type=int, nargs="+", default=[100, 1000, 20_000, 0], help="messages a second; 0: full speed")
     parser.add_argument("--seconds", type=int, default=5)
     parser.add_argument("--runs", type=int, default=3)
+    parser.add_argument("--only", default="", metavar="REGEX", help="the systems whose names match")
     asked = parser.parse_args()
     systems = {"posthouse": (link, asked.program), "all workers": (functools.partial(link, workers=0), asked.program),
-               "Mosquitto": (mosquitto_bridge, None)}
+               "commands": (commands, asked.program), "Mosquitto": (mosquitto_bridge, None)}
     try:
         find("flashmq", "BENCH_FLASHMQ")
         systems["FlashMQ"] = (flashmq_bridge, None)
@@ -86,11 +109,13 @@ def main():
         print(absent)
     if asked.beside:
         systems["other build"] = (link, asked.beside)
+    systems = {name: system for name, system in systems.items() if re.search(asked.only, name)}
     for rate in asked.rates:
         runs = [{name: measure(asked, *system, rate) for name, system in systems.items()} for _ in range(asked.runs)]
         for name in systems:
             median = {key: statistics.median(run[name][key] for run in runs) for key in runs[0][name]}
             print(f"{rate or 'full speed':>10} {name:12} {1e6 / median['per_cpu_second']:7.1f} us of CPU, "
+                  f"{median['stored']:6,.0f} bytes stored, "
                   f"{median['delivered_per_s']:7,.0f} of {median['sent_per_s']:7,.0f} a second delivered, "
                   f"p50 {median['p50_us'] / 1000:.1f} ms, p99 {median['p99_us'] / 1000:.1f} ms", flush=True)
 
