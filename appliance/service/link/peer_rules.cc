@@ -5,7 +5,6 @@
 #include <utility>
 
 #include "base/fill_template.h"
-#include "base/mask.h"
 #include "base/name.h"
 #include "base/result.h"
 #include "codec/mqtt/text.h"
@@ -46,28 +45,25 @@ PeerRules::PeerRules(std::vector<PeerRule> rules) : rules_(std::move(rules)), gr
     add(rule.topics, grants_[i].topics);
     add(rule.send_commands, grants_[i].send_commands);
     add(rule.commands, commands_);
-    if (rule.name.contains('*'))
-      masks_.push_back(i);
-    else
-      by_name_.emplace(rule.name, i);
+    for (const std::string& mask : rule.categories) grants_[i].categories.add(mask);
+    names_.add(rule.name);
     any_has_topics_ = any_has_topics_ || !rule.topics.empty();
   }
 }
 
 const PeerRule* PeerRules::find(std::string_view name) const {
-  const auto named = by_name_.find(name);
-  const size_t exact = named == by_name_.end() ? rules_.size() : named->second;
-  for (const size_t i : masks_) {
-    if (i > exact) break;
-    if (mask_matches(rules_[i].name, name)) return &rules_[i];
-  }
-  return exact < rules_.size() ? &rules_[exact] : nullptr;
+  const auto number = names_.find(name);
+  return number ? &rules_[*number] : nullptr;
 }
 
 const PeerRules::Grants& PeerRules::grants_of(const PeerRule& rule) const {
   const auto number = static_cast<size_t>(&rule - rules_.data());
   PH_ASSERT(number < rules_.size(), "the rule is one of these");
   return grants_[number];
+}
+
+bool PeerRules::in_categories(const PeerRule& rule, std::string_view category) const {
+  return grants_of(rule).categories.find(category).has_value();
 }
 
 bool PeerRules::in_topics(const PeerRule& rule, std::string_view name, std::string_view topic) const {

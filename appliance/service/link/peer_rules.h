@@ -1,13 +1,12 @@
-// PeerRules: the [[receiver.peer]] tables, with indexes of their names and topic filters. Peers asks it for each block,
-// so no answer may cost more with a thousand tables or filters than with one. Only names with a wildcard are scanned.
-// Immutable; owned by Peers.
+// PeerRules: the [[receiver.peer]] tables, with indexes of their names and grants. Peers asks it for each block, so no
+// answer may cost more with a thousand tables or grants than with one. Immutable; owned by Peers.
 #pragma once
 
-#include <map>
 #include <string>
 #include <string_view>
 #include <vector>
 
+#include "base/mask_index.h"
 #include "base/time.h"
 #include "core/mqtt_topics/filter_index.h"
 
@@ -35,7 +34,9 @@ class PeerRules {
   const PeerRule* find(std::string_view name) const;
   bool any_has_topics() const { return any_has_topics_; }
 
-  /// Returns true if one of the rule's `topics` matches, with `name` for {node}. `rule` is a result of find().
+  /// Returns true if one of the rule's `categories` matches. `rule` is a result of find().
+  bool in_categories(const PeerRule& rule, std::string_view category) const;
+  /// The same for its `topics`, with `name` for {node}.
   bool in_topics(const PeerRule& rule, std::string_view name, std::string_view topic) const;
   /// The same for its `send_commands`.
   bool in_send_commands(const PeerRule& rule, std::string_view name, std::string_view topic) const;
@@ -50,6 +51,7 @@ class PeerRules {
   /// Its keys have "+" in the place of each level with {node}. So it only finds candidates, and their text decides.
   using Index = topics::FilterIndex<std::vector<Filter>>;
   struct Grants {
+    MaskIndex categories;
     Index topics;
     Index send_commands;
   };
@@ -57,10 +59,9 @@ class PeerRules {
   const Grants& grants_of(const PeerRule& rule) const;
 
   std::vector<PeerRule> rules_;
-  std::vector<Grants> grants_;                          // of each rule
-  Index commands_;                                      // of all rules
-  std::map<std::string, size_t, std::less<>> by_name_;  // the first rule of each name without a wildcard
-  std::vector<size_t> masks_;                           // the other rules, in their order
+  MaskIndex names_;
+  std::vector<Grants> grants_;  // of each rule
+  Index commands_;              // of all rules
   bool any_has_topics_ = false;
 };
 

@@ -27,10 +27,12 @@ struct DrawnRules {
     for (std::string& filter : out) filter = levels({"a", "b", "+", "{node}", "$x", "a{node}"}) + one_of({"", "/#"});
     return out;
   }
+  std::string mask() { return one_of({"a", "b", "ab", "a*", "*b", "*", "a*b", "ab*"}); }
   std::vector<PeerRule> rules() {
     std::vector<PeerRule> out(random.below(6));
     for (PeerRule& rule : out)
-      rule = {.name = one_of({"a", "b", "ab", "a*", "*b", "*"}),
+      rule = {.name = mask(),
+              .categories = {mask(), mask()},
               .commands = filters(),
               .send_commands = filters(),
               .topics = filters()};
@@ -47,7 +49,7 @@ bool scan_matches(const std::vector<std::string>& filters, const std::string& na
 
 TEST(PeerRules, the_indexes_agree_with_a_scan) {
   size_t granted = 0;
-  for (uint64_t seed = 1; seed <= 500; ++seed) {
+  for (uint64_t seed = 1; seed <= 1000; ++seed) {
     DrawnRules draw{Random(seed)};
     const PeerRules rules(draw.rules());
     for (int i = 0; i < 40; ++i) {
@@ -58,6 +60,8 @@ TEST(PeerRules, the_indexes_agree_with_a_scan) {
       const PeerRule* const rule = rules.find(name);
       ASSERT_EQ(rule, first == rules.all().end() ? nullptr : &*first);
       if (!rule) continue;
+      const auto takes_topic = [&](const std::string& mask) { return mask_matches(mask, topic); };
+      ASSERT_EQ(rules.in_categories(*rule, topic), std::ranges::any_of(rule->categories, takes_topic));
       ASSERT_EQ(rules.in_topics(*rule, name, topic), scan_matches(rule->topics, name, topic));
       ASSERT_EQ(rules.in_send_commands(*rule, name, topic), scan_matches(rule->send_commands, name, topic));
       granted += rules.in_topics(*rule, name, topic) ? 1 : 0;

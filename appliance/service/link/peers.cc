@@ -51,9 +51,8 @@ bool is_restricted(const PeerRule& rule) {
 }
 
 /// A missing table restricts nothing here.
-bool grants_category(const PeerRule* rule, std::string_view category) {
-  return !rule || rule->categories.empty() ||
-         std::ranges::any_of(rule->categories, [&](const std::string& mask) { return mask_matches(mask, category); });
+bool grants_category(const PeerRules& rules, const PeerRule* rule, std::string_view category) {
+  return !rule || rule->categories.empty() || rules.in_categories(*rule, category);
 }
 
 using RefusedNames = std::map<std::string, Instant>;
@@ -307,7 +306,8 @@ bool Peers::may_send(const NodeId& sender, const event::Block& block) const {
   if (!restricts_ || report) return may_send(sender, block.category);
   const Parties parties = parties_of(sender, block);
   if (!parties.unlisted().empty()) return block.kind == event::BlockKind::message && !block.gap;
-  return grants_category(parties.of_sender, block.category) && grants_category(parties.of_origin, block.category);
+  return grants_category(rules_, parties.of_sender, block.category) &&
+         grants_category(rules_, parties.of_origin, block.category);
 }
 
 bool Peers::may_publish(const NodeId& sender, const event::Block& block, std::string_view topic) const {
@@ -388,7 +388,7 @@ std::string Peers::test_category(const NodeId& sender, const event::Block& test)
       for (size_t star = allowed.find('*'); star != allowed.npos; star = allowed.find('*'))
         allowed.replace(star, 1, event::kSelfTest);
       if (mask_matches(route, allowed) && event::category_fault(allowed).empty() &&
-          grants_category(parties.of_origin, allowed) && grants_category(parties.of_sender, allowed))
+          grants_category(rules_, parties.of_origin, allowed) && grants_category(rules_, parties.of_sender, allowed))
         return allowed;
     }
   return {};
@@ -396,7 +396,7 @@ std::string Peers::test_category(const NodeId& sender, const event::Block& test)
 
 bool Peers::may_send(const NodeId& sender, std::string_view category) const {
   const auto it = owners_.find(sender);
-  return it == owners_.end() || grants_category(it->second.rule, category);
+  return it == owners_.end() || grants_category(rules_, it->second.rule, category);
 }
 
 }  // namespace ph::relay
