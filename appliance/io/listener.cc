@@ -67,10 +67,7 @@ class Acceptor final : public std::enable_shared_from_this<Acceptor> {
   bool is_listed_proxy(const std::string& peer) const {
     if (state_->options.proxies.empty()) return true;
     const auto address = security::address_of_peer(peer);
-    return address && std::ranges::any_of(state_->options.proxies, [&](const std::string& text) {
-             const auto network = security::parse_network(text);
-             return network && network->contains(*address);
-           });
+    return address && std::ranges::any_of(state_->proxies, [&](const auto& proxy) { return proxy.contains(*address); });
   }
 
   void accept_some() {
@@ -261,7 +258,7 @@ using Opened = std::expected<std::unique_ptr<BoundSocket>, int>;
 class IoListener final : public port::Listener {
  public:
   IoListener(LoopState& loop, port::ListenOptions options, port::AcceptFn accept) : loop_(loop) {
-    state_->options = std::move(options);
+    take(std::move(options));
     if (!state_->options.live) state_->options.live = std::make_shared<std::atomic<size_t>>(0);
     state_->accept = std::move(accept);
     if (state_->options.accepts_a_second > 0) state_->admission = std::make_unique<Admission>(loop, state_->options);
@@ -292,10 +289,17 @@ class IoListener final : public port::Listener {
   port::Endpoint local() const override { return local_; }
   void set_options(port::ListenOptions options) override {
     options.live = state_->options.live;  // each open connection has counted there
-    state_->options = std::move(options);
+    take(std::move(options));
   }
 
  private:
+  void take(port::ListenOptions options) {
+    state_->options = std::move(options);
+    state_->proxies.clear();
+    for (const std::string& text : state_->options.proxies)
+      if (const auto network = security::parse_network(text)) state_->proxies.push_back(*network);
+  }
+
   Opened open(const ListenAddress::Opening& opening) {
     const port::ListenOptions& options = state_->options;
     const Binding reserved = options.joins ? Binding::reserved_beside : Binding::reserved;

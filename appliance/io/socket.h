@@ -21,6 +21,7 @@
 #include <vector>
 
 #include "base/limits.h"
+#include "core/security/address.h"
 #include "io/admission.h"
 #include "io/loop_state.h"
 #include "io/tls/tls_session.h"
@@ -33,7 +34,8 @@ class Socket;
 
 /// A listener's part that its accepted sockets share with it.
 struct ListenerState {
-  port::ListenOptions options;  // `live` is always there: accepted and not yet closed
+  port::ListenOptions options;             // `live` is always there: accepted and not yet closed
+  std::vector<security::Network> proxies;  // those of `options`, parsed
   port::AcceptFn accept;
   std::unique_ptr<Admission> admission;  // null: connections are served at once
   bool stopped = false;
