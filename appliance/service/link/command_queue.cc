@@ -141,7 +141,7 @@ void CommandQueue::run(bool running) {
 void CommandQueue::set_filters(std::vector<uint64_t> filters) {
   if (filters == record_.filters) return;
   record_.filters = std::move(filters);
-  write({});
+  write();
 }
 
 /// If the broker does not identify itself, the last one is forgotten.
@@ -150,7 +150,7 @@ void CommandQueue::set_broker(const link::ChannelState& state) {
   if (named && state.broker == record_.broker && state.broker_name == record_.broker_name) return;
   record_.broker = state.broker;
   record_.broker_name = state.broker_name;
-  write({});
+  write();
 }
 
 void CommandQueue::add(link::Command command, bool valid) {
@@ -165,9 +165,15 @@ void CommandQueue::add(link::Command command, bool valid) {
   if (record_.ids.size() >= kCommandIdsKept) record_.ids.erase(record_.ids.begin());
   record_.ids.push_back(id);
   entry.position = ++record_.last_position;
-  port::WriteBatch entries;
-  entries.put(key_of(entry.position), peer::pack(stored_command(entry.position, entry.command, parts_)));
-  write(std::move(entries));
+  if (unwritten_.empty()) write_after_this_turn();
+  unwritten_.put(key_of(entry.position), peer::pack(stored_command(entry.position, entry.command, parts_)));
+}
+
+/// The record with its ids is ten times the size of a usual command. So the commands that arrive together share one.
+void CommandQueue::write_after_this_turn() {
+  parts_.loop.post(guarded(alive_, [this] {
+    if (!unwritten_.empty()) write();
+  }));
 }
 
 /// The deletions are synced late. A synced write behind them takes them along.
@@ -175,10 +181,12 @@ void CommandQueue::when_deleted(port::Task done) {
   if (publishing_)
     deleted_ = std::move(done);
   else
-    write({}, std::move(done));
+    write(std::move(done));
 }
 
-void CommandQueue::write(port::WriteBatch entries, port::Task done) {
+/// The record has the ids of all commands so far, so it must never be stored without them.
+void CommandQueue::write(port::Task done) {
+  port::WriteBatch entries = std::exchange(unwritten_, {});
   record_.gateway = fnv1a(parts_.node_name);
   entries.put(key_, peer::pack(record_));
   ++writes_;
@@ -191,7 +199,7 @@ void CommandQueue::write(port::WriteBatch entries, port::Task done) {
   parts_.committer.request_alone(std::move(entries), guarded(alive_, std::move(written)));
 }
 
-/// Publishes one command at a time, so that they finish in order. The broker answers without waiting for any device.
+/// The broker has one call at a time, so that commands finish in order. It answers without waiting for any device.
 void CommandQueue::pump() {
   while (running_ && !publishing_ && !entries_.empty() && entries_.front().position <= durable_) {
     Entry& entry = entries_.front();
@@ -205,7 +213,7 @@ void CommandQueue::pump() {
       drop(entry);
       finish();
     } else {
-      publish(entry);
+      publish();
     }
   }
   book_.close(entries_.size());
@@ -238,9 +246,8 @@ std::string CommandQueue::mark_of(const Entry& entry) const {
                                       parts_.loop.random().next(), entry.command.outcome_topic, entry.restored});
 }
 
-void CommandQueue::publish(const Entry& entry) {
+port::Message CommandQueue::message_of(const Entry& entry) const {
   const link::Command& command = entry.command;
-  publishing_ = true;
   port::Message message{.topic = command.topic,
                         .payload = command.payload,
                         .qos = command.qos,
@@ -261,37 +268,62 @@ void CommandQueue::publish(const Entry& entry) {
     message.path = retained.bucket;  // CommandInbox has added the path
     message.offer = port::offer_of(retained.offered, retained.second_hand);
   }
-  // The broker ignores an offered value that it has.
-  const bool offered = message.offer != port::Message::Offer::none && parts_.retained;
-  const uint64_t repairs = offered ? parts_.retained->repairs() : 0;
-  parts_.broker.publish(
-      std::move(message), guarded(alive_, [this, offered, repairs](const Result<>& outcome) {
-        publishing_ = false;
-        if (outcome) {
-          ++(offered && parts_.retained->repairs() == repairs ? stats_.commands_repeated : stats_.commands);
-          book_.leave();
-          finish();
-        }
-        if (deleted_) write({}, std::exchange(deleted_, nullptr));
-        outcome ? pump() : retry_->start(kCommandRetry, [this] { pump(); });
-      }));
+  return message;
 }
 
-void CommandQueue::finish() {
-  const uint64_t position = entries_.front().position;
-  bytes_ -= command_cost(entries_.front().command);
-  entries_.pop_front();
-  if (position != 0) {
-    port::WriteBatch entries;
-    entries.remove(key_of(position));
+/// Publishes the first command. The stored ones behind it go along, so that durable sessions take them with one sync.
+/// They are of one stream, so if the broker refuses one of them, it refuses the rest, too.
+void CommandQueue::publish() {
+  const auto may_join = [this](const Entry& entry) {
+    return entry.position != 0 && entry.position <= durable_ && !entry.command.retain;
+  };
+  std::vector<port::Message> messages{message_of(entries_.front())};
+  const Instant now = parts_.loop.now();
+  while (may_join(entries_.front()) && messages.size() < entries_.size() && may_join(entries_[messages.size()])) {
+    Entry& next = entries_[messages.size()];
+    link::age(next.command, now - std::exchange(next.since, now));
+    if (next.command.life_ms == 0) break;
+    messages.push_back(message_of(next));
+  }
+  // The broker ignores an offered value that it has.
+  const bool offered = messages.front().offer != port::Message::Offer::none && parts_.retained;
+  const uint64_t repairs = offered ? parts_.retained->repairs() : 0;
+  auto answered = [this, offered, repairs, count = messages.size()](const std::vector<size_t>& refused) {
+    const size_t taken = count - refused.size();
+    PH_ASSERT(refused.empty() || refused.front() == taken, "no command overtakes a refused one");
+    (offered && parts_.retained->repairs() == repairs ? stats_.commands_repeated : stats_.commands) += taken;
+    book_.leave(taken);
+    finish(taken);
+    publishing_ = false;
+    if (deleted_) write(std::exchange(deleted_, nullptr));
+    refused.empty() ? pump() : retry_->start(kCommandRetry, [this] { pump(); });
+  };
+  publishing_ = true;
+  parts_.broker.publish_all(messages, guarded(alive_, std::move(answered)));
+}
+
+/// Removes the first commands from the queue and from the store.
+void CommandQueue::finish(size_t count) {
+  port::WriteBatch removals;
+  uint64_t last = 0;
+  for (size_t i = 0; i < count; ++i) {
+    const uint64_t position = entries_[i].position;
+    if (position != 0) removals.remove(key_of(position));
+    last = std::max(last, position);
+  }
+  if (!removals.empty()) {
     ++writes_;
     port::Task done = guarded(alive_, [this] { --writes_; });
     if (parts_.broker.remembers())
-      parts_.broker.settle(StreamId{record_.stream}, position + 1, std::move(entries), std::move(done), false);
+      parts_.broker.settle(StreamId{record_.stream}, last + 1, std::move(removals), std::move(done), false);
     else
-      parts_.committer.request_alone(std::move(entries), std::move(done));
+      parts_.committer.request_alone(std::move(removals), std::move(done));
   }
-  finished_();
+  for (size_t i = 0; i < count; ++i) {
+    bytes_ -= command_cost(entries_.front().command);
+    entries_.pop_front();
+    finished_();
+  }
 }
 
 }  // namespace ph::relay

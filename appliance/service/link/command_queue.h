@@ -74,7 +74,7 @@ class CommandQueue {
   /// Returns the memory of the commands that are not finished; 0 only without any.
   size_t bytes() const { return bytes_; }
   /// Returns true while the broker or the disk has work of this object.
-  bool busy() const { return publishing_ || writes_ > 0; }
+  bool busy() const { return publishing_ || writes_ > 0 || !unwritten_.empty(); }
   const CommandQueueStats& stats() const { return stats_; }
 
  private:
@@ -99,12 +99,14 @@ class CommandQueue {
   };
 
   std::string key_of(uint64_t position) const;
-  void write(port::WriteBatch entries, port::Task done = {});
+  void write_after_this_turn();
+  void write(port::Task done = {});
   void pump();
-  void publish(const Entry& entry);
+  void publish();
+  port::Message message_of(const Entry& entry) const;
   void drop(const Entry& entry);
   std::string mark_of(const Entry& entry) const;
-  void finish();
+  void finish(size_t count = 1);
 
   const std::string upstream_;
   const std::string key_;
@@ -113,8 +115,9 @@ class CommandQueue {
   const std::shared_ptr<link::OutcomeQueue> outcomes_;
   Record record_;
   std::deque<Entry> entries_;
-  port::Task deleted_;    // of when_deleted(), while the broker has a command
-  uint64_t durable_ = 0;  // position
+  port::WriteBatch unwritten_;  // the commands of this turn
+  port::Task deleted_;          // of when_deleted(), while the broker has a command
+  uint64_t durable_ = 0;        // position
   size_t bytes_ = 0;
   size_t writes_ = 0;
   bool running_ = false;
