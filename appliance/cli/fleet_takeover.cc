@@ -146,7 +146,8 @@ void add_takeover_verbs(CLI::App& fleet, int& code) {
   CLI::App* promote = add_node_verb(
       fleet, o, code, "promote", "make this datacenter the manager, with the output of `fleet takeover`", promote_node);
   promote->add_option("FILE", o->file, "default: standard input");
-  promote->add_flag("--force", o->force, "also without a copy of the manager's state, or with an unknown address");
+  promote->add_flag("--force", o->force,
+                    "also without a copy of the manager's state, or with an unknown address or port");
 }
 
 }  // namespace ph::cli

@@ -119,6 +119,9 @@ def two_datacenters(reader, site):
     fra.run("echo shop-1,berlin,fra.example:3706, >> fleet-fra/gateways.csv")
     fra.run("posthouse fleet sign fleet-fra | ssh admin@fra fleet apply")
     wait_for_output(sin, "posthouse fleet status gateways", "shop-1")
+    wrong = fra.attempt("posthouse fleet takeover sin --fleet fleet-fra --address sin.example:3707 --dry-run | "
+                        "ssh admin@sin posthouse fleet promote")
+    assert wrong.returncode != 0 and "sin listens on port 3706" in wrong.stderr, wrong
     assert "sin manages the fleet now" in reader.do("takeover sin")
     reader.until("takeover fra")
     wait_for_output(fra, "posthouse fleet revoke shop-1 2>&1", "sin manages the fleet")

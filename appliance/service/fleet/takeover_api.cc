@@ -118,6 +118,16 @@ Result<> check_takeover(const Takeover& takeover, bool force, const TakeoverApi&
   };
   if (takeover.manager == name && std::ranges::none_of(takeover.addresses, is_own))
     return fail(kBadTakeover, "the certificate of " + name + " is not for the --address; --force accepts that");
+  // Gateways have an upstream of their own, and follow in spite of a wrong port. The other datacenters would not.
+  const auto link = settings::parse_host_port(api.host.in_use().receiver ? api.host.in_use().receiver->link : "", true);
+  const auto has_port = [&](const std::string& address) {
+    const auto parsed = settings::parse_host_port(address, false);
+    return parsed && parsed->port == link->port;
+  };
+  if (takeover.manager == name && link && std::ranges::none_of(takeover.addresses, has_port))
+    return fail(kBadTakeover, fmt::format("{} listens on port {}, which no --address has; --force accepts that, as for "
+                                          "a forwarded port",
+                                          name, link->port));
   if (role.stands_by && api.copy.mark().at == 0 && !api.host.in_use().fleet.manager)
     return fail(kBadTakeover, name +
                                   " has no copy of the manager's state, so each gateway would need `fleet adopt` and a "
