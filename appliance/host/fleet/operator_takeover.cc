@@ -9,6 +9,7 @@
 
 #include "base/base64.h"
 #include "base/join.h"
+#include "base/mask_overlap.h"
 #include "base/name.h"
 #include "core/settings/address.h"
 #include "core/settings/at.h"
@@ -114,12 +115,19 @@ std::string add_grant(settings::Value& root, const CommandGrant& grant) {
   settings::Entry* const peers = receiver ? receiver->value.find("peer") : nullptr;
   const std::string what = grant.name + " the commands " + join_texts(grant.commands);
   std::vector<settings::Value> none;
+  std::vector<std::string> earlier;  // only the first table of a name applies
   for (settings::Value& row : peers ? peers->value.items : none) {
-    if (!row.find("name") || row.find("name")->value.text != grant.name) continue;
+    if (!row.find("name")) continue;
+    if (const std::string& name = row.find("name")->value.text; name != grant.name) {
+      if (!row.find("commands") && mask_overlap(name, grant.name)) earlier.push_back(name);
+      continue;
+    }
     if (row.find("commands")) return {};
     set_keys(row, fmt::format("commands = {}\ncommand_expiry = \"{}\"\n", settings::quoted_list(grant.commands),
                               settings::format_duration(grant.expiry)));
-    return "Like the former manager, it grants " + what + ".";
+    if (earlier.empty()) return "Like the former manager, it grants " + what + ".";
+    return "It grants " + what + ", but NOT to " + join_texts(earlier) +
+           ": their own [[receiver.peer]] comes first, and needs `commands`.";
   }
   return "The former manager granted " + what + ". This node has no such [[receiver.peer]]; add it.";
 }
