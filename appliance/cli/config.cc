@@ -93,6 +93,9 @@ host::HelperAnswer perform_change(Change& change, host::ConfigChange& local, con
     // The file may have older values of the cluster's settings, which must not return.
     return use_bundle(local, request, std::move(*bundle), present, std::move(options));
   }
+  if (request.action == "config-apply" && !request.flag("force"))
+    if (const auto meant = host::check_invitation(*bundle, present, host::config_directory(path)); !meant)
+      return {kInvalid, meant.error().detail, {}};
   if (bundle->configuration)
     bundle->configuration = host::with_own_settings(*bundle, present, host::config_directory(path));
   return use_bundle(change, request, std::move(*bundle), present, std::move(options));
@@ -181,7 +184,8 @@ void add_changes(CLI::App& config, const SharedConfigOptions& o, int& code) {
       "FILE", o->file,
       "configuration, or a tar archive with it and files that it names; default: standard input, with --confirm 5m");
   apply->add_flag("--force", o->force,
-                  "also add an address to listen at, or a directory, that this machine does not have now");
+                  "also add an address to listen at, or a directory, that this machine does not have now, or rename a "
+                  "member of a fleet by an invitation");
   add_change_options(*apply, o);
   apply->callback([o, &code] {
     if (o->file == "-" && !o->no_confirm && o->confirm.empty()) o->confirm = kConfirmDefault;

@@ -122,6 +122,18 @@ def test_an_invitation_keeps_the_settings_of_the_machine(site, fra, way):  # noq
     assert "system" not in tables(shop)
 
 
+def test_an_invitation_for_another_machine_is_refused(site, fra):  # noqa: F811
+    shop = flash(site, "shop-1")
+    shop.machine.run(INVITE + " | ssh admin@shop-1 config apply --no-confirm")
+    for wrong, place in (shop, "in a fleet as shop-1"), (fra, "the manager of a fleet"):
+        before = wrong.read(CONFIG)
+        wrong.machine.run(INVITE.replace("shop-1", f"shop-for-{wrong.name}") + " > other.tar")
+        assert f"for shop-for-{wrong.name}, and this node is {place}" in wrong.refused("config apply --no-confirm < other.tar", 2)
+        assert wrong.read(CONFIG) == before
+    shop.ssh("config apply --no-confirm --force < other.tar")
+    assert shop.status()["node"] == "shop-for-shop-1"
+
+
 def test_an_invitation_with_its_own_table_replaces_that_of_the_machine(site, fra):  # noqa: F811
     shop = flash(site, "shop-1")
     shop.machine.run(INVITE + " | tar -x")

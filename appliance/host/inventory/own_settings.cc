@@ -43,6 +43,24 @@ std::string with_own_settings(const Bundle& bundle, const std::string& present, 
   return settings::write_tree(std::move(root));
 }
 
+Result<> check_invitation(const Bundle& bundle, const std::string& present, const std::string& directory) {
+  const settings::Value given = settings::read_tree(bundle.configuration.value_or(""));
+  const settings::Value root = settings::read_tree(present);
+  const settings::At fleet = settings::At{&root}.inner("fleet");
+  const settings::Value* const invited = settings::At{&given}.inner("node").value("name");
+  const settings::Value* const own = settings::At{&root}.inner("node").value("name");
+  if (!invited || !is_invitation(given, bundle, directory)) return {};
+  if (own && own->text == invited->text) return {};
+  std::string place;
+  if (fleet.has("manager"))
+    place = "the manager of a fleet";
+  else if (fleet.has("upstream") && own)
+    place = "in a fleet as " + own->text;
+  if (place.empty()) return {};
+  return fail(kBadSettingsFile, "the invitation is for " + invited->text + ", and this node is " + place +
+                                    ". To give it that name, as a clone needs, repeat the command with --force");
+}
+
 bool is_only_system(const std::string& text) {
   settings::Diagnostics syntax;
   const settings::Value root = settings::read_document(text, syntax);

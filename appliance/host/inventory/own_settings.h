@@ -16,6 +16,10 @@ namespace ph::host {
 /// names a manager, and brings a token or the node's key. A text with errors stays as it is, and so keeps its lines.
 std::string with_own_settings(const Bundle& bundle, const std::string& present, const std::string& directory);
 
+/// Returns an error if the bundle is an invitation, and the node has another place in a fleet: it is the manager, or
+/// a member of another name. A gateway would lose its key, which no rollback brings back. Errors: config.bad_file.
+Result<> check_invitation(const Bundle& bundle, const std::string& present, const std::string& directory);
+
 /// Returns true if the text has [system], and no other table.
 bool is_only_system(const std::string& text);
 /// Returns `present` with the keys of such a text. If they would rename a node whose name is in use, it gets its
