@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <functional>
 
-#include "codec/mqtt/text.h"
+#include "service/broker/event_publisher.h"
 #include "service/broker/gateway_sessions.h"
 #include "service/broker/queue_eviction.h"
 #include "service/broker/worker.h"
@@ -77,6 +77,7 @@ Broker::Broker(BrokerOptions options, const std::vector<WorkerPlace>& places, po
   for (auto& w : workers_) w->connect(workers_);
   Worker& publisher = *workers_[kEventWorker];
   links_ = std::make_unique<LinkMessages>(publisher.context(), *indexes_, publisher.routes(), publisher.router());
+  events_ = std::make_unique<EventPublisher>(event_loop, publisher, *links_, *indexes_, cluster_.get());
   indexes_->wills.connect(event_loop, all);
   session_query_.set_workers(all);
   tracer_.set_workers(all);
@@ -180,7 +181,7 @@ Result<> Broker::open_listeners(port::Network& network) {
 }
 
 void Broker::publish_wills(port::Task tapped) {
-  stopping_ = true;
+  events_->refuse_links();
   const auto all = std::make_shared<PublishCompletion>(
       [loop = event_loop_, tapped = std::move(tapped)]() mutable { loop->post(std::move(tapped)); });
   for (auto& w : workers_) {
@@ -252,89 +253,16 @@ session::Counters Broker::stats() const {
 }
 
 void Broker::settle(StreamId stream, uint64_t upto, port::WriteBatch cursor, port::Task done, bool synced) {
-  if (const auto before = published_.find(stream.value); before != published_.end() && before->second < upto)
-    published_.erase(before);
+  events_->settled(stream, upto);
   journal_->settle(stream.value, upto, std::move(cursor), std::move(done), synced);
 }
 
 void Broker::publish(port::Message message, std::move_only_function<void(Result<>)> done) {
-  Result<PublishedEvent> event = admit(std::move(message));
-  if (event) return hand_over({std::move(*event)}, [then = std::move(done)]() mutable { then({}); });
-  event_loop_->post([then = std::move(done), why = std::move(event).error()]() mutable { then(std::unexpected(why)); });
+  events_->publish(std::move(message), std::move(done));
 }
 
 void Broker::publish_all(std::span<const port::Message> messages, std::move_only_function<void(Refused)> done) {
-  std::vector<PublishedEvent> events;
-  events.reserve(messages.size());
-  Refused refused;
-  for (size_t i = 0; i < messages.size(); ++i) {
-    if (Result<PublishedEvent> event = admit(messages[i]))
-      events.push_back(std::move(*event));
-    else
-      refused.push_back(i);
-  }
-  hand_over(std::move(events),
-            [then = std::move(done), list = std::move(refused)]() mutable { then(std::move(list)); });
-}
-
-/// Publishes the events on their worker. `done` runs on the event loop when every session has them.
-void Broker::hand_over(std::vector<PublishedEvent> events, port::Task done) {
-  if (events.empty()) return event_loop_->post(std::move(done));  // the worker may be the reason for their refusal
-  const auto all = std::make_shared<PublishCompletion>(
-      [loop = event_loop_, then = std::move(done)]() mutable { loop->post(std::move(then)); });
-  Worker& worker = *workers_[kEventWorker];
-  worker.context().loop.post([&worker, &links = *links_, all, list = std::move(events)]() mutable {
-    for (PublishedEvent& event : list) {
-      all->hold();
-      worker.publish_event(std::move(event), links, [all] { all->release(); });
-    }
-    all->release();
-  });
-}
-
-/// Returns the message as the workers take it. Errors: those of publish().
-Result<PublishedEvent> Broker::admit(port::Message message) {
-  if (!mqtt::topic_valid(message.topic) || !mqtt::utf8_valid(message.topic) || message.topic.size() > UINT16_MAX ||
-      message.qos > 2)
-    return fail(errors::bad_topic, message.topic);
-  Worker& worker = *workers_[kEventWorker];
-  // The caller may publish further messages before it has the answer. They would overtake the refused one.
-  const auto refuse = [&](const char* why) {
-    const uint64_t stream = message.stream.value;
-    if (stream != 0 && refused_.insert(stream).second) event_loop_->post([this, stream] { refused_.erase(stream); });
-    return fail(errors::busy, why);
-  };
-  if (refused_.contains(message.stream.value)) return refuse("an earlier message was refused");
-  if (stopping_ && message.from_link) return refuse("the node is stopping");
-  if (worker.context().mail.overloaded()) return refuse("worker mailbox over its bound");
-  if (const session::DiskPool& disk = budgets_.disk();
-      message.qos > 0 && (disk.makes_room() || (disk.free() == 0 && disk.excess() > 0)))
-    return refuse("the queues of sessions fill the disk");
-  if (cluster_ && !cluster_->ready) return refuse("the routes of other nodes are missing");
-  if (cluster_ && message.qos > 0 && cluster_->refuses(message.topic))
-    return refuse("the spool for another node is full");
-  // Events cannot have such a topic, so this is an alarm or the state of a bridge. The tap counts its refusals.
-  if (port::MessageTap* tap = worker.context().tap;
-      tap && message.topic.starts_with("$SYS/") && tap->matches(message.topic))
-    tap->take(message, {}, [](const Result<>&) {});
-  session::Origin origin{message.stream.value, message.position, message.part, false,
-                         message.identity,     message.gateway};
-  if (const auto before = published_.find(origin.stream); before != published_.end())
-    origin.again = origin.position <= before->second;
-  const Duration age = message.age;
-  const EventKind kind = event_kind(message);
-  auto m = message_of(std::move(message));
-  if (!indexes_->stamps()) {
-    m->stamp = {};
-    m->path = 0;
-    m->provenance.reset();
-  } else if (m->retain && !m->stamp && m->path == 0) {
-    // The state of a link or a bridge passes no route. With a path, no route offers it later either. Otherwise a
-    // gateway's "0" could replace the receiver's "1" at a reconnect.
-    m->path = link::RetainedPath::of_subscription({}).with_bucket(0);
-  }
-  m->origin = origin;
-  return PublishedEvent{std::move(m), age, kind};
+  events_->publish_all(messages, std::move(done));
 }
 
 }  // namespace ph::broker

@@ -37,7 +37,7 @@ struct NodeIndexes;
 class QueueEviction;
 class Worker;
 
-struct PublishedEvent;
+class EventPublisher;
 
 /// The loop of a worker, and the network on this loop.
 struct WorkerPlace {
@@ -124,13 +124,10 @@ class Broker final : public port::MessageSink {
  private:
   struct CutShort;
   struct Ending;
-  Result<PublishedEvent> admit(port::Message message);
-  void hand_over(std::vector<PublishedEvent> events, port::Task done);
   Result<> recover_sessions(std::vector<Ending>& ending, std::vector<CutShort>& cut_short);
   Result<> recover_retained();
   Result<> recover_delayed(std::vector<CutShort>& cut_short);
   Result<> recover_without_cluster();
-  Result<> recover_events();
   void await_far();
   Result<> redo_cut_short(std::vector<CutShort> cut_short);
 
@@ -155,9 +152,8 @@ class Broker final : public port::MessageSink {
     security::PolicyPtr newest;  // of the last set_policy()
   } policy_;
   bool recovered_ = false;
-  bool stopping_ = false;       // after publish_wills()
-  std::set<uint64_t> refused_;  // streams whose broker.busy is on its way
   std::unique_ptr<LinkMessages> links_;
+  std::unique_ptr<EventPublisher> events_;
   /// Found at start: a QoS 2 or delayed message that a crash kept from some of its receivers.
   struct CutShort {
     Worker* worker = nullptr;  // of the publisher's session
@@ -173,8 +169,6 @@ class Broker final : public port::MessageSink {
     std::string waits_for;
   };
   std::vector<AwaitsFar> await_far_;
-  std::unordered_map<uint64_t, uint64_t>
-      published_;                   // by stream: the last position that was published before the start
   std::atomic<size_t> stopped_{0};  // workers and hub
   std::vector<port::Endpoint> endpoints_;
 };

@@ -12,6 +12,7 @@
 #include "core/session/records.h"
 #include "service/broker/broker.h"
 #include "service/broker/command_reporter.h"
+#include "service/broker/event_publisher.h"
 #include "service/broker/worker.h"
 
 namespace ph::broker {
@@ -87,7 +88,7 @@ Result<> Broker::recover() {
   PH_TRY(recover_sessions(ending, cut_short));
   PH_TRY(recover_retained());
   PH_TRY(recover_delayed(cut_short));
-  PH_TRY(recover_events());
+  PH_TRY(events_->recover(*journal_));
   for (auto& w : workers_) w->context().mail.exchange_now();
   PH_TRY(hub_ ? hub_->recover() : recover_without_cluster());
   for (const Ending& e : ending) home_of(e.record.key(), workers_).sessions().restore_ending(e.uid, e.record);
@@ -216,28 +217,6 @@ Result<> Broker::recover_delayed(std::vector<CutShort>& cut_short) {
   PH_TRY(read);
   PH_TRY(journal_->pass_damage(keys::kDelayed, scanned));
   if (count) log_info("delayed_recovered", {{"messages", count}});
-  return {};
-}
-
-/// Loads the sessions that have events above the cursor of their source. These sessions are skipped when the source
-/// publishes the events again.
-Result<> Broker::recover_events() {
-  const std::string prefix(keys::kGot);
-  std::string from = prefix;
-  for (bool more = true; more;) {
-    more = false;
-    auto scanned = journal_->store().scan_from(prefix, from, [&](ByteView key, ByteView) {
-      const auto stream = keys::number_in(key, prefix);
-      const auto position = stream ? keys::number_in(key, keys::of(prefix, *stream)) : std::nullopt;
-      if (!position) return true;
-      published_[*stream] = std::max(published_[*stream], *position);
-      if (*position == UINT64_MAX) return true;
-      from = keys::of(prefix, *stream, *position + 1);  // not every session's: the next position's first
-      more = true;
-      return false;
-    });
-    if (!scanned) return journal_->pass_damage(prefix, scanned);
-  }
   return {};
 }
 
