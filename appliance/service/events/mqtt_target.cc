@@ -98,12 +98,12 @@ uint64_t MqttTarget::id() const {
 }
 
 void MqttTarget::pump() {
-  if (phase_ != Phase::running || batch_ || settling_ >= kMqttSettlingMax) return;
+  if (phase_ != Phase::running || batch_ || cursor_.settling >= kMqttSettlingMax) return;
   batch_ = port::batch_of(source_.next(kMqttBatchBytes));
   if (!batch_) return;
-  if (!sink_.remembers() || begun_ == batch_->stream) return publish_batch();
+  if (!sink_.remembers() || cursor_.begun == batch_->stream) return publish_batch();
   settle_published();
-  begun_ = batch_->stream;
+  cursor_.begun = batch_->stream;
   settle({batch_->stream, batch_->first}, [this] { publish_batch(); });
 }
 
@@ -123,9 +123,9 @@ bool MqttTarget::needs_mark(const Piece& piece) const {
 
 /// Commits the cursor behind messages that are answered.
 void MqttTarget::settle(Progress progress, port::Task then) {
-  ++settling_;
+  ++cursor_.settling;
   auto settled = guarded(alive_, [this, progress, then = std::move(then)]() mutable {
-    --settling_;
+    --cursor_.settling;
     source_.far_advanced(progress.stream, progress.upto);
     if (phase_ != Phase::stopped) then();
   });
@@ -137,7 +137,7 @@ void MqttTarget::settle(Progress progress, port::Task then) {
 }
 
 void MqttTarget::settle_published() {
-  if (const auto progress = std::exchange(unsettled_, std::nullopt)) settle(*progress, [this] { pump_.soon(); });
+  if (const auto progress = std::exchange(cursor_.unsettled, std::nullopt)) settle(*progress, [this] { pump_.soon(); });
 }
 
 std::string MqttTarget::topic_of(const event::Block& block) const {
@@ -380,9 +380,9 @@ void MqttTarget::answered(const std::vector<size_t>& refused) {
 /// cursor follows that sync. The sender has its own copies until then, and loses no time.
 void MqttTarget::batch_published() {
   if (sink_.remembers()) {
-    const std::optional<Progress> earlier = unsettled_;
+    const std::optional<Progress> earlier = cursor_.unsettled;
     PH_ASSERT(!earlier || earlier->stream == batch_->stream, "pump() settles a stream before it begins another");
-    unsettled_ = {batch_->stream, batch_->last, batch_->events + (earlier ? earlier->events : 0)};
+    cursor_.unsettled = {batch_->stream, batch_->last, batch_->events + (earlier ? earlier->events : 0)};
     if (!committer || !source_.syncs_before_release())
       settle_published();
     else if (!earlier)

@@ -67,7 +67,7 @@ class MqttTarget final : public Output {
   /// Publishes nothing more. Subscribers without a durable session get the messages of an unfinished batch again.
   void stop() override;
   /// Returns true while a cursor is committed.
-  bool settling() const override { return settling_ > 0 || unsettled_; }
+  bool settling() const override { return cursor_.settling > 0 || cursor_.unsettled; }
 
   /// What the broker must know of a block to keep it from gateways: the members of port::Message with these names.
   struct Sender {
@@ -169,9 +169,13 @@ class MqttTarget final : public Output {
   };
   std::vector<PassedOn> passing_;  // for the node's routes, before the slice is published
   size_t outstanding_ = 0;
-  StreamId begun_;       // the stream whose first position here is on disk, so that it has the same name after a crash
-  size_t settling_ = 0;  // commits of the cursor in progress
-  std::optional<Progress> unsettled_;  // of published batches whose commit has not begun
+  /// The commits of the source's cursor.
+  struct Cursor {
+    StreamId begun;       // the stream whose first position here is on disk, so that it has the same name after a crash
+    size_t settling = 0;  // commits in progress
+    std::optional<Progress> unsettled;  // of published batches whose commit has not begun
+  };
+  Cursor cursor_;
   std::unique_ptr<port::Timer> retry_;
   Pump pump_{loop_, [this] { pump(); }};
   enum class Phase : uint8_t { running, finishing, stopped };
