@@ -59,7 +59,8 @@ def flashmq_bridge(net, stack):
         (folder / "conf").write_text(
             f"allow_anonymous true\nthread_count 1\nlog_file {folder}/flashmq.log\nrlimit_nofile 1024\n"
             "max_qos_msg_pending_per_client 65000\nmax_qos_bytes_pending_per_client 64000000\n"
-            f"listen {{\n protocol mqtt\n inet_protocol ip4\n inet4_bind_address 127.0.0.1\n port {port}\n tcp_nodelay true\n}}\n{more}")
+            f"listen {{\n protocol mqtt\n inet_protocol ip4\n inet4_bind_address 127.0.0.1\n port {port}\n"
+            f" tcp_nodelay true\n}}\n{more}")
         command = [find("flashmq", "BENCH_FLASHMQ"), "--config-file", folder / "conf"]
         return port, Server(stack, folder / "log", command).wait_port(port).pid
     far = start("far")
