@@ -6,7 +6,47 @@
 // publisher that might be waiting is answered at once, until it shows that it is not, or that it has time to spare
 // (publisher_schedule.h).
 //
-// A round consists of the messages between two acknowledgements.
+// A round consists of the messages between two acknowledgements. Its silence lasts from its last message to the answer,
+// and its reaction from the answer to the next message. Two decisions follow; in each, the first matching row counts.
+//
+// 1. After a round: had the publisher stopped for the answer? (has_stopped)
+//
+//   round                                                   stop?    case
+//   ------------------------------------------------------  -------  ------------------------------------------------
+//   the reaction took kReactionMax or more                  no       a sensor that sends once a second
+//   several messages; silence of kMuchLonger spacings       yes      a full window
+//   several, within kBurstSpacingMax each; not a probe      unknown  a window of 2 on a quick disk; with "no", it can
+//                                                                    fall to a tenth of its rate
+//   several messages                                        no       it went on without an answer
+//   one message, while older ones were unanswered           unknown
+//   one message; no own pace is remembered                  yes      a window of 1, until a probe shows otherwise
+//   one message; silence of kMuchLonger reactions, and of   yes      it has begun to wait
+//     kMuchLonger own spacings or kReactionMax
+//   one message                                             no       the answer came just before its next turn by
+//                                                                    chance; with "yes", syncs can triple
+//
+// A "no" remembers the publisher's own pace for kRememberFor. A clear "yes" (kClearBurst messages, and twice the
+// silence) remembers its window for as long. With a weaker test, random bursts pass for windows.
+//
+// 2. For a message: how long may its acknowledgement wait? (on_message)
+//
+//   message                                                 wait     case
+//   ------------------------------------------------------  -------  ------------------------------------------------
+//   in the kFirstSecond of its connection                   none     a script that connects, publishes and leaves
+//   more than half of a remembered window is unanswered     none     without it, such a sender loses about 5 %
+//   fewer than kStopsToBelieve stops in a row               any      one stop can be chance; believing it doubles the
+//                                                                    syncs of publishers with random pauses
+//   of a probe, in each kProbeEvery; with a known           probe    a device that does not wait sends meanwhile,
+//     schedule, in each kRememberFor                                 and so gets a "no"
+//   the first of a round, on its schedule                   spare    a device that waits, and then pauses
+//   any other                                               none     a sender without a pause
+//
+// The single rule "wait for as long as the sender would have paused" does worse than these. A pause looks the same
+// as a round trip or a sleep until an answer is late, and among publishers with random pauses, some always look as if
+// they had waited. One such error makes the disk sync for all.
+//
+// To change a row, run publisher_pace_test.cc. Its table has the rate and the syncs of 84 kinds of publishers, and
+// shows the price of these rules too: a publisher with a small window and pauses of its own can be slowed down.
 #pragma once
 
 #include <cstdint>
