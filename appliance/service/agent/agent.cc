@@ -5,7 +5,9 @@
 #include <utility>
 
 #include "base/log.h"
+#include "service/agent/agent_run.h"
 #include "service/agent/agent_source.h"
+#include "service/agent/backlogs.h"
 #include "service/agent/conversions.h"
 #include "service/agent/copied_files.h"
 #include "service/agent/disposal.h"
@@ -16,6 +18,7 @@
 #include "service/agent/reserved_positions.h"
 #include "service/agent/retirement.h"
 #include "service/agent/scan.h"
+#include "service/agent/source_options.h"
 #include "service/agent/source_reader.h"
 #include "service/agent/source_sync.h"
 #include "service/agent/tail_copier.h"
@@ -39,63 +42,56 @@ struct Unexamined {
 class AgentImpl : public Agent {
  public:
   AgentImpl(AgentOptions options, port::Loop& loop, port::DiskQueue& disk, port::Files& files, WatcherFactory watcher,
-            port::KeyedStore& store, port::DeadLetters& dead_letters, NodeId node)
-      : parts_{.options = options,
-               .loop = loop,
-               .disk = disk,
-               .tree = {files, options.dir, options.directories},
-               .store = store,
-               .dead_letters = dead_letters,
-               .node = node},
+            port::KeyedStore& store, NodeId node)
+      : options_(std::move(options)),
+        run_{.node = node, .boot = options_.run.boot_id.empty() ? 0 : content_hash(options_.run.boot_id)},
+        loop_(loop),
+        disk_(disk),
         files_(files),
-        table_(parts_),
-        ledger_(parts_, files),
-        reader_(parts_),
-        conversions_(parts_),
-        retirement_(parts_),
-        sync_(parts_),
-        disposal_(parts_),
-        copy_files_(parts_, files),
-        copier_(parts_),
-        lost_files_(parts_),
-        scanner_(parts_, std::move(watcher)) {
-    parts_.table = &table_;
-    parts_.ledger = &ledger_;
-    parts_.reader = &reader_;
-    parts_.conversions = &conversions_;
-    parts_.retirement = &retirement_;
-    parts_.scanner = &scanner_;
-    parts_.disposal = &disposal_;
-    parts_.copier = &copier_;
-    parts_.copy_files = &copy_files_;
-    parts_.lost_files = &lost_files_;
-    if (!parts_.options.run.boot_id.empty()) parts_.boot = content_hash(parts_.options.run.boot_id);
-  }
-  ~AgentImpl() override { *parts_.alive = false; }
+        store_(store),
+        tree_(files, options_.dir, options_.directories),
+        table_({options_, run_, loop_, tree_, stats_, sources_of_route_, ledger_, reader_, conversions_, retirement_,
+                copy_files_, copier_, lost_files_}),
+        ledger_({options_, run_, loop_, disk_, store_, stats_, table_, reader_}, files),
+        reader_({options_, run_, loop_, tree_, stats_, table_, ledger_, retirement_, disposal_, copier_}),
+        conversions_({options_, run_, store_, tree_, table_, ledger_}),
+        retirement_({options_, run_, loop_, options_.run.part.source_disk ? *options_.run.part.source_disk : disk_,
+                     tree_, stats_, table_, ledger_, reader_, copy_files_, copier_, lost_files_, scanner_}),
+        sync_({options_, run_, loop_, disk_, tree_, stats_, table_, ledger_, backlogs_}),
+        disposal_(run_, disk_),
+        copy_files_({options_, run_, loop_, disk_, tail_stats_, table_, reader_, disposal_, copier_}, files),
+        copier_({options_, run_, loop_, table_, ledger_, reader_, retirement_, copy_files_, scanner_}),
+        lost_files_(
+            {options_, run_, loop_, store_, tree_, tail_stats_, table_, ledger_, reader_, retirement_, scanner_}),
+        backlogs_({options_, run_, loop_, tree_, stats_, sources_of_route_, table_}),
+        scanner_({options_, run_, loop_, store_, tree_, stats_, tail_stats_, table_, ledger_, reader_, retirement_,
+                  copy_files_, copier_, lost_files_, backlogs_},
+                 std::move(watcher)) {}
+  ~AgentImpl() override { *run_.alive = false; }
 
-  Result<> load();
+  Result<> load(port::DeadLetters& dead_letters);
   std::vector<port::EventSource*> sources() override;
   void examine_shares() override;
   void start() override;
   void stop(port::Task done) override;
-  bool running() const override { return parts_.running; }
+  bool running() const override { return run_.running; }
   void scan(port::Task done) override {
-    if (parts_.running) scanner_.rescan(true);
+    if (run_.running) scanner_.rescan(true);
     done();
   }
   void store_cursors(port::Task done) override;
-  UnfinishedLines mark_last_lines() const override { return MarkedLastLines(parts_); }
+  UnfinishedLines mark_last_lines() const override { return MarkedLastLines(options_, loop_, table_); }
   AgentStats stats() const override;
   size_t tracked_files() const override { return table_.size(); }
   SpareFiles spare_files() const override { return retirement_.spare_files(); }
   size_t spare_files_max() const override {
     const size_t others = table_.size() - retirement_.spare_files().spare_files;
-    const size_t of_one_user = parts_.options.files_max / 4 * 3;  // see GenerationTable::admits()
+    const size_t of_one_user = options_.files_max / 4 * 3;  // see GenerationTable::admits()
     return (of_one_user - std::min(of_one_user, others)) / 2;
   }
   void free_spare() override { retirement_.free_spare(); }
   TailStats tail_stats() const override {
-    TailStats out = parts_.tail_stats;
+    TailStats out = tail_stats_;
     out.tail_copy_bytes = copy_files_.bytes();
     out.tail_held_bytes = copy_files_.budget().held_bytes();
     return out;
@@ -105,7 +101,7 @@ class AgentImpl : public Agent {
 
  private:
   Result<std::optional<CounterRecord>> load_counters(const std::string& key);
-  Result<> load_sources();
+  Result<> load_sources(port::DeadLetters& dead_letters);
   Result<> load_generations();
   void follow_device(GenerationRecord& record) const;
   std::vector<StreamId> follow_files(std::vector<GenerationRecord>& records);
@@ -116,8 +112,18 @@ class AgentImpl : public Agent {
   void mark_clean_stop(port::Task done);
   Result<> damaged(const Error& error, ByteView key);
 
-  Parts parts_;
+  const AgentOptions options_;
+  AgentRun run_;
+  port::Loop& loop_;
+  port::DiskQueue& disk_;
   port::Files& files_;
+  port::KeyedStore& store_;
+  SourceTree tree_;
+  AgentStats stats_;
+  TailStats tail_stats_;
+  SourcesOfRoutes sources_of_route_;
+  // These refer to each other, so some get a reference to one that is constructed later. So a constructor may
+  // use the members above, but of those below only the ones that precede its own.
   GenerationTable table_;
   Ledger ledger_;
   SourceReader reader_;
@@ -128,23 +134,23 @@ class AgentImpl : public Agent {
   TailCopyFiles copy_files_;
   TailCopier copier_;
   LostFiles lost_files_;
+  Backlogs backlogs_;
   Scanner scanner_;
   std::vector<std::unique_ptr<AgentSource>> sources_;
   Unexamined unexamined_;
-  bool stopped_ = false;
 };
 
 /// Skips a damaged record, which is logged and counted. A record of a newer version stops the start.
 Result<> AgentImpl::damaged(const Error& error, ByteView key) {
   if (error.code == errors::newer_version) return std::unexpected(error);
-  if (!parts_.options.run.part.suffix.empty()) return {};  // the first agent reads the same records
-  ++parts_.stats.records_damaged;
+  if (!options_.run.part.suffix.empty()) return {};  // the first agent reads the same records
+  ++stats_.records_damaged;
   log_error("agent_record_damaged", {{"key", to_hex(key)}, {"error", error.to_string()}});
   return {};
 }
 
 Result<std::optional<CounterRecord>> AgentImpl::load_counters(const std::string& key) {
-  PH_ASSIGN(const auto value, parts_.store.get(key));
+  PH_ASSIGN(const auto value, store_.get(key));
   if (!value) return std::nullopt;
   const auto record = decode_counters(*value);
   if (record) return *record;
@@ -152,15 +158,18 @@ Result<std::optional<CounterRecord>> AgentImpl::load_counters(const std::string&
   return std::nullopt;
 }
 
-Result<> AgentImpl::load_sources() {
-  for (const RouteOptions& route : parts_.options.routes) {
-    auto& of_route = parts_.sources_of_route.emplace_back();
+Result<> AgentImpl::load_sources(port::DeadLetters& dead_letters) {
+  for (const RouteOptions& route : options_.routes) {
+    auto& of_route = sources_of_route_.emplace_back();
     for (const TargetOptions& target : route.targets) {
-      PH_ASSIGN(const auto stored, load_counters(counter_key(parts_.counted_route(route.name), target.name)));
-      PH_ASSIGN(const auto loss, load_counters(loss_key(parts_.counted_route(route.name), target.name)));
+      PH_ASSIGN(const auto stored, load_counters(counter_key(counted_route(options_, route.name), target.name)));
+      PH_ASSIGN(const auto loss, load_counters(loss_key(counted_route(options_, route.name), target.name)));
       CounterRecord counters = stored.value_or(CounterRecord{});
       if (loss) counters.dropped_bytes = loss->dropped_bytes;
-      sources_.push_back(std::make_unique<AgentSource>(parts_, route.name, target, counters));
+      sources_.push_back(std::make_unique<AgentSource>(
+          AgentSource::Parts{options_, run_, loop_, disk_, dead_letters, stats_, tail_stats_, table_, ledger_, reader_,
+                             retirement_, copy_files_, copier_, backlogs_, scanner_},
+          route.name, target, counters));
       if (loss) ledger_.keep_loss_apart(*sources_.back());
       of_route.push_back(sources_.back().get());
     }
@@ -172,7 +181,7 @@ Result<> AgentImpl::load_generations() {
   std::map<StreamId, std::map<std::string, CursorRecord>> cursors;
   std::vector<std::pair<StreamId, std::string>> cursor_names;
   Result<> outcome;
-  PH_TRY(parts_.store.scan(kCursorPrefix, [&](ByteView key, ByteView value) {
+  PH_TRY(store_.scan(kCursorPrefix, [&](ByteView key, ByteView value) {
     auto name = decode_cursor_key(key);
     auto record = decode_cursor(value);
     if (name) cursor_names.emplace_back(name->generation, name->target);
@@ -184,10 +193,10 @@ Result<> AgentImpl::load_generations() {
   }));
   PH_TRY(outcome);
   std::vector<GenerationRecord> records;
-  PH_TRY(parts_.store.scan(kGenerationPrefix, [&](ByteView key, ByteView value) {
+  PH_TRY(store_.scan(kGenerationPrefix, [&](ByteView key, ByteView value) {
     auto record = decode_generation(key, value);
-    if (record && parts_.options.run.part.owns && !parts_.options.run.part.owns(record->directory))
-      parts_.last_run.of_other_parts.insert(record->id);
+    if (record && options_.run.part.owns && !options_.run.part.owns(record->directory))
+      run_.last.of_other_parts.insert(record->id);
     else if (record)
       records.push_back(std::move(*record));
     else if (auto d = damaged(record.error(), key); !d)
@@ -197,7 +206,7 @@ Result<> AgentImpl::load_generations() {
   PH_TRY(outcome);
   PH_ASSIGN(auto copies, copy_files_.load());
   std::vector<StreamId> copied;
-  if (parts_.options.run.part.has_share)
+  if (options_.run.part.has_share)
     unexamined_.records = records;
   else
     copied = follow_files(records);
@@ -209,7 +218,7 @@ Result<> AgentImpl::load_generations() {
   for (const StreamId id : copied) ledger_.touch(*table_.find(id));
   // A crash came before the record of their generation was written, or after it was removed.
   for (auto& [generation, copy] : copies) copy_files_.release(generation, copy, UINT64_MAX);
-  if (!parts_.last_run.targets_known) {  // the store is new, or of a version that wrote a cursor only when it moved
+  if (!run_.last.targets_known) {  // the store is new, or of a version that wrote a cursor only when it moved
     table_.each([this](Generation& g) {
       for (auto& c : g.cursors) ledger_.touch(*c);
     });
@@ -217,7 +226,7 @@ Result<> AgentImpl::load_generations() {
   }
   // A sink's commit may have been under way when its generation was forgotten.
   for (const auto& [generation, target] : cursor_names)
-    if (!table_.find(generation) && !parts_.last_run.of_other_parts.contains(generation))
+    if (!table_.find(generation) && !run_.last.of_other_parts.contains(generation))
       ledger_.remove(cursor_key(generation, target));
   return {};
 }
@@ -226,7 +235,7 @@ Result<> AgentImpl::load_generations() {
 /// and time of birth identify the file here, and the scan compares its content.
 void AgentImpl::follow_device(GenerationRecord& record) const {
   if (record.state == GenerationState::ended) return;
-  const auto stat = parts_.tree.stat(record.directory, record.name);
+  const auto stat = tree_.stat(record.directory, record.name);
   if (!stat || !*stat) return;
   const Identity now = identity_of(**stat);
   if (now.inode == record.identity.inode && now.birth_ns == record.identity.birth_ns) record.identity = now;
@@ -235,25 +244,25 @@ void AgentImpl::follow_device(GenerationRecord& record) const {
 /// Returns the generations whose files were copied to this place.
 std::vector<StreamId> AgentImpl::follow_files(std::vector<GenerationRecord>& records) {
   for (GenerationRecord& record : records) follow_device(record);
-  return follow_copied_files(parts_, files_, records);
+  return follow_copied_files(options_, tree_, files_, records);
 }
 
 /// The hidden directory marks a source directory as the agent's. It counts only if the agent's user owns it, because a
 /// producer can make one as well.
 Result<> AgentImpl::check_marker() {
-  PH_TRY(parts_.tree.open());
-  if (parts_.options.tails() || parts_.options.dir.empty()) return {};
+  PH_TRY(tree_.open());
+  if (options_.tails() || options_.dir.empty()) return {};
   const std::string name(kHiddenDirectory);
-  auto marker = parts_.tree.directory(name);
+  auto marker = tree_.directory(name);
   if (marker) return {};
-  PH_ASSIGN(auto root, parts_.tree.directory(""));
-  if (!parts_.options.mode_set) {
+  PH_ASSIGN(auto root, tree_.directory(""));
+  if (!options_.mode_set) {
     PH_ASSIGN(auto entries, root->list());
     const auto foreign = [&](const port::DirectoryEntry& e) { return e.name != name && e.name != "lost+found"; };
     if (std::ranges::any_of(entries, foreign))
       return fail(
           errors::unmarked,
-          parts_.options.dir + ": is not empty and was never used by the agent, which deletes files once " +
+          options_.dir + ": is not empty and was never used by the agent, which deletes files once " +
               "they are delivered. Set agent.mode to \"spool\" to allow that, or to \"tail\" to keep the files");
   }
   // Durable before the first file can come. If this fails, files are delivered and stay; the retirement tries again.
@@ -261,26 +270,26 @@ Result<> AgentImpl::check_marker() {
   return {};
 }
 
-Result<> AgentImpl::load() {
-  PH_TRY(parts_.tree.set_trust(parts_.options));
-  if (!parts_.options.run.part.lock) PH_TRY(check_marker());
-  PH_ASSIGN(auto clean, parts_.store.get(kCleanKey));
-  parts_.last_run.stopped_cleanly = clean.has_value();
-  PH_ASSIGN(auto targets, parts_.store.get(kTargetsKey));
-  parts_.last_run.targets_known = targets.has_value();
-  PH_TRY(load_sources());
+Result<> AgentImpl::load(port::DeadLetters& dead_letters) {
+  PH_TRY(tree_.set_trust(options_));
+  if (!options_.run.part.lock) PH_TRY(check_marker());
+  PH_ASSIGN(auto clean, store_.get(kCleanKey));
+  run_.last.stopped_cleanly = clean.has_value();
+  PH_ASSIGN(auto targets, store_.get(kTargetsKey));
+  run_.last.targets_known = targets.has_value();
+  PH_TRY(load_sources(dead_letters));
   PH_TRY(load_generations());
   PH_TRY(ledger_.arrivals().load());
   PH_TRY(ledger_.ids().load());
   PH_TRY(conversions_.load([this](const Error& error, ByteView key) { return damaged(error, key); }));
-  if (const std::string& suffix = parts_.options.run.part.suffix; !suffix.empty())
+  if (const std::string& suffix = options_.run.part.suffix; !suffix.empty())
     ledger_.put(std::string(kTargetsKey) + suffix, "1");
-  return parts_.options.run.part.has_share ? Result<>() : examine();
+  return options_.run.part.has_share ? Result<>() : examine();
 }
 
 Result<> AgentImpl::examine() {
   PH_TRY(scanner_.load());
-  parts_.last_run.examined = true;
+  run_.last.examined = true;
   table_.each([this](Generation& g) {
     if (!g.readable()) retirement_.consider(g);
   });
@@ -288,8 +297,8 @@ Result<> AgentImpl::examine() {
 }
 
 Result<> AgentImpl::examine_late() {
-  if (parts_.options.run.part.lock && !unexamined_.claimed) {
-    PH_TRY(parts_.options.run.part.lock());
+  if (options_.run.part.lock && !unexamined_.claimed) {
+    PH_TRY(options_.run.part.lock());
     PH_TRY(check_marker());
     unexamined_.claimed = true;
   }
@@ -302,7 +311,7 @@ Result<> AgentImpl::examine_late() {
 }
 
 void AgentImpl::examine_shares() {
-  if (parts_.last_run.examined || stopped_) return;
+  if (run_.last.examined || run_.stopped) return;
   const Result<> outcome = examine_late();
   if (outcome) {
     unexamined_.error.reset();
@@ -310,7 +319,7 @@ void AgentImpl::examine_shares() {
     return;
   }
   unexamined_.error = outcome.error();
-  if (!unexamined_.retry) unexamined_.retry = parts_.loop.make_timer();
+  if (!unexamined_.retry) unexamined_.retry = loop_.make_timer();
   unexamined_.retry->start(kExamineAgain, [this] { examine_shares(); });
 }
 
@@ -322,16 +331,16 @@ std::vector<port::EventSource*> AgentImpl::sources() {
 
 void AgentImpl::start() {
   unexamined_.started = true;
-  if (!parts_.last_run.examined) return;
-  const std::set<StreamId> others = std::exchange(parts_.last_run.of_other_parts, {});
-  if (parts_.options.tail.held)  // not earlier, because a reload can still fail
-    std::erase_if(*parts_.options.tail.held, [&](const auto& file) { return !others.contains(file.first); });
+  if (!run_.last.examined) return;
+  const std::set<StreamId> others = std::exchange(run_.last.of_other_parts, {});
+  if (options_.tail.held)  // not earlier, because a reload can still fail
+    std::erase_if(*options_.tail.held, [&](const auto& file) { return !others.contains(file.first); });
   // Nothing is handed out before the marker of the clean stop is gone: from here on there may be something in flight.
   ledger_.remove(std::string(kCleanKey));
   ledger_.when_durable([this] {
-    if (stopped_) return;
+    if (run_.stopped) return;
     ledger_.ids().start();
-    parts_.running = true;
+    run_.running = true;
     retirement_.start();
     sync_.schedule();
     scanner_.start();
@@ -341,13 +350,13 @@ void AgentImpl::start() {
 }
 
 void AgentImpl::stop(port::Task done) {
-  stopped_ = true;
-  if (!parts_.last_run.examined) return done();  // it knows no more than the store
-  parts_.running = false;
+  run_.stopped = true;
+  if (!run_.last.examined) return done();  // it knows no more than the store
+  run_.running = false;
   retirement_.stop();
   scanner_.stop();
   copier_.stop([this, done = std::move(done)]() mutable {
-    disposal_.stop([this, alive = parts_.alive, last = std::move(done)]() mutable {
+    disposal_.stop([this, alive = run_.alive, last = std::move(done)]() mutable {
       if (*alive) finish(std::move(last));
     });
   });
@@ -356,7 +365,7 @@ void AgentImpl::stop(port::Task done) {
 void AgentImpl::store_cursors(port::Task done) {
   const auto left = std::make_shared<size_t>(sources_.size() + 1);
   const auto stored = [this, left, last = std::make_shared<port::Task>(std::move(done))] {
-    if (--*left > 0 || !parts_.running) return;
+    if (--*left > 0 || !run_.running) return;
     copier_.release_all();
     disposal_.add([] {}, std::move(*last));  // behind the deletions
   };
@@ -376,35 +385,35 @@ void AgentImpl::finish(port::Task done) {
   });
   // After the dead letters whose write has begun: the cursors of their targets are not stored before. Otherwise the
   // next start would send their events again, in other blocks, and the letters would be written once more.
-  parts_.disk.run([] {},
-                  [this, alive = parts_.alive, done = std::move(done)]() mutable {
-                    if (*alive) mark_clean_stop(std::move(done));
-                  });
+  disk_.run([] {},
+            [this, alive = run_.alive, done = std::move(done)]() mutable {
+              if (*alive) mark_clean_stop(std::move(done));
+            });
 }
 
 /// The marker stands for all agents of the store, so the last one writes it, behind the records of the others.
 void AgentImpl::mark_clean_stop(port::Task done) {
-  if (!parts_.options.run.part.running) return ledger_.finish(std::move(done));
+  if (!options_.run.part.running) return ledger_.finish(std::move(done));
   ledger_.when_durable([this, then = std::move(done)]() mutable {
-    --*parts_.options.run.part.running == 0 ? ledger_.finish(std::move(then)) : then();
+    --*options_.run.part.running == 0 ? ledger_.finish(std::move(then)) : then();
   });
 }
 
 AgentStats AgentImpl::stats() const {
-  AgentStats out = parts_.stats;
+  AgentStats out = stats_;
   scanner_.status(out);
   out.generations = table_.size();
   out.descriptors = reader_.descriptors();
   for (const auto& s : sources_) out.held_groups += s->groups().held();
   table_.each([&](const Generation& g) {
     out.rotated_waiting += g.in_hidden() && g.readable();
-    const bool unfinished = parts_.tails(g) && all_settled(g) && has_tail(g) &&
-                            parts_.loop.wall_now() - from_unix_ms(g.seen.modified_ns / 1'000'000) > kUnfinishedAfter;
+    const bool unfinished = is_tailed(options_, g) && all_settled(g) && has_tail(g) &&
+                            loop_.wall_now() - from_unix_ms(g.seen.modified_ns / 1'000'000) > kUnfinishedAfter;
     if ((g.retirement.staying.empty() && !unfinished) || (!g.readable() && g.former.empty())) return;
     ++out.staying_total;
     if (out.staying.size() < kStayingMax)
       out.staying.push_back(
-          {g.readable() ? parts_.path(g) : copy_files_.pattern(g.id),
+          {g.readable() ? source_path(options_, g) : copy_files_.pattern(g.id),
            g.retirement.staying.empty() ? "its last line waits for a newline" : g.retirement.staying});
   });
   out.rotated_waiting -= std::min(out.rotated_waiting, retirement_.spare_files().spare_files);
@@ -414,10 +423,10 @@ AgentStats AgentImpl::stats() const {
 std::vector<AgentAlarm> AgentImpl::alarms() const {
   std::vector<AgentAlarm> out;
   if (const std::optional<Error>& error = unexamined_.error)
-    out.push_back({"file_unreadable", parts_.options.dir, "its events wait: " + error->to_string()});
+    out.push_back({"file_unreadable", options_.dir, "its events wait: " + error->to_string()});
   scanner_.add_alarms(out);
   table_.add_alarms(out);
-  if (const uint64_t records = parts_.stats.records_damaged)
+  if (const uint64_t records = stats_.records_damaged)
     out.push_back({"agent_records_damaged", "agent", "of source files or cursors could not be read", records});
   retirement_.add_alarms(out);
   copier_.add_alarms(out);
@@ -431,9 +440,8 @@ Result<std::unique_ptr<Agent>> Agent::open(AgentOptions options, port::Loop& loo
                                            port::Files& files, WatcherFactory watcher, port::KeyedStore& store,
                                            port::DeadLetters& dead_letters, NodeId node) {
   options.delete_grace = std::max<Duration>(options.delete_grace, std::chrono::seconds(1));
-  auto house =
-      std::make_unique<AgentImpl>(std::move(options), loop, disk, files, std::move(watcher), store, dead_letters, node);
-  PH_TRY(house->load());
+  auto house = std::make_unique<AgentImpl>(std::move(options), loop, disk, files, std::move(watcher), store, node);
+  PH_TRY(house->load(dead_letters));
   return std::unique_ptr<Agent>(std::move(house));
 }
 

@@ -12,6 +12,7 @@
 #include "service/agent/reserved_positions.h"
 #include "service/agent/retirement.h"
 #include "service/agent/scan.h"
+#include "service/agent/source_options.h"
 #include "service/agent/tail_copier.h"
 #include "store/tally/books.h"
 
@@ -22,10 +23,10 @@ constexpr size_t kLettersMax = 64;  // dead letters that are not on disk yet; th
 // Dropped lines do not fill the window of a target, so next() itself ends the turn of the loop.
 constexpr uint64_t kConvertedPerTurn = 2 * 1024 * 1024;
 
-void ask_for_more(Parts& parts, const CursorStreams& streams, Cursor& c) {
-  parts.ledger->touch(c);
+void ask_for_more(Ledger& ledger, const CursorStreams& streams, Cursor& c) {
+  ledger.touch(c);
   if (std::exchange(c.reservation.writing, true)) return;
-  parts.ledger->when_durable([&streams, stream = c.stream] {
+  ledger.when_durable([&streams, stream = c.stream] {
     Cursor* waiting = streams.find(stream);
     if (!waiting) return;
     waiting->reservation.writing = false;
@@ -35,22 +36,23 @@ void ask_for_more(Parts& parts, const CursorStreams& streams, Cursor& c) {
 
 /// Takes the cursor behind a hole of its file. The positions of the hole are never sent, however many there are: a new
 /// stream begins behind it. False: lines before the hole are not settled yet, and advanced() continues.
-bool pass_hole(Parts& parts, const CursorStreams& streams, OrderingGroups& groups, Cursor& c, uint64_t end) {
+bool pass_hole(const AgentSource::Parts& parts, const CursorStreams& streams, OrderingGroups& groups, Cursor& c,
+               uint64_t end) {
   c.at_hole = c.settled != c.read;
   if (c.at_hole) return false;
   Generation& g = *c.generation;
-  log_warn("hole_skipped", {{"path", parts.path(g)}, {"from", c.read}, {"to", end}});
+  log_warn("hole_skipped", {{"path", source_path(parts.options, g)}, {"from", c.read}, {"to", end}});
   parts.stats.hole_bytes += end - c.read;
   const StreamId before = c.stream;
   c.source->renew_cursor(c);
-  if (!streams.find_any(before)) parts.ledger->when_durable([source = c.source, before] { source->closed(before); });
+  if (!streams.find_any(before)) parts.ledger.when_durable([source = c.source, before] { source->closed(before); });
   c.settled = c.read = c.reservation.read_when_asked = c.streams.far_own = end;
   if (c.streams.past.empty()) c.far = end;
   c.window = c.read_window = {};
   c.in_oversize = false;
   if (has_data(c)) return true;
   groups.remove(c);
-  parts.retirement->consider(g);
+  parts.retirement.consider(g);
   return true;
 }
 
@@ -65,18 +67,18 @@ bool awaits_last_event(Cursor& c, Instant now, Duration delay) {
 
 }  // namespace
 
-AgentSource::AgentSource(Parts& parts, std::string route, TargetOptions target, CounterRecord counters)
+AgentSource::AgentSource(const Parts& parts, std::string route, TargetOptions target, CounterRecord counters)
     : parts_(parts),
       route_(std::move(route)),
       target_(std::move(target)),
       counted_(counters),
       streams_(target_.wants_far || target_.spares),
-      waiting_(parts, *this, streams_),
-      counts_(parts, target_, streams_, waiting_),
-      letters_(parts,
+      waiting_(parts.loop, parts.backlogs, *this, streams_),
+      counts_(parts.run, parts.table, parts.ledger, target_, streams_, waiting_),
+      letters_({parts.run, parts.loop, parts.disk, parts.dead_letters, parts.stats},
                [this] {
-                 parts_.ledger->touch(*this);  // counters that were held back are part of the next write
-                 wake();                       // next() may have stopped at kLettersMax
+                 parts_.ledger.touch(*this);  // counters that were held back are part of the next write
+                 wake();                      // next() may have stopped at kLettersMax
                }),
       again_(parts.loop, [this](StreamId stream) {
         Cursor* c = streams_.find(stream);
@@ -103,41 +105,42 @@ void AgentSource::ready(Cursor& c) {
   counts_.note_waiting();
   waiting_.changed(c);
   groups_.add(c);
-  parts_.copier->watch(*c.generation);
+  parts_.copier.watch(*c.generation);
   wake();
 }
 
 void AgentSource::wake() {
-  if (waking_ || !parts_.running || !groups_.any() || !on_ready_) return;
+  if (waking_ || !parts_.run.running || !groups_.any() || !on_ready_) return;
   waking_ = true;
-  parts_.copier->offered(*this);
-  parts_.post([this] {
+  parts_.copier.offered(*this);
+  post_if_alive(parts_.loop, parts_.run, [this] {
     waking_ = false;
     if (on_ready_) on_ready_();
   });
 }
 
 port::Pulled AgentSource::next(size_t bytes_max) {
-  parts_.copier->pulled(*this);
-  const bool may_read = parts_.running && letters_.pending() < kLettersMax && converted_in_turn_ < kConvertedPerTurn;
+  parts_.copier.pulled(*this);
+  const bool may_read =
+      parts_.run.running && letters_.pending() < kLettersMax && converted_in_turn_ < kConvertedPerTurn;
   while (OrderingGroups::Group* group = may_read ? groups_.next_turn() : nullptr) {
-    parts_.backlogs->pulled(*group->name);
+    parts_.backlogs.pulled(*group->name);
     bool waits = false;
     while (!waits && !group->with_data.empty()) {
       Cursor& c = group->oldest();
       waits = c.generation->seen.awaits_copy;
       if (waits) break;
       waiting_.changed(c);
-      c.reservation.demand = may_send(c, parts_.reader->step_max(c)) ? Demand::reads : Demand::waits;
+      c.reservation.demand = may_send(c, parts_.reader.step_max(c)) ? Demand::reads : Demand::waits;
       if (c.reservation.demand == Demand::waits) {
-        ask_for_more(parts_, streams_, c);
+        ask_for_more(parts_.ledger, streams_, c);
         waits = true;  // and the group with it, so that its order stays
         break;
       }
       Generation& g = *c.generation;
       auto outcome = reads_copy(c) ? copy_reader_.read(c, bytes_max)
-                     : c.end       ? parts_.reader->pass_over(c)
-                                   : parts_.reader->read(c, bytes_max);
+                     : c.end       ? parts_.reader.pass_over(c)
+                                   : parts_.reader.read(c, bytes_max);
       if (outcome.read) {
         port::Batch batch = hand_out(c, std::move(*outcome.read));
         if (!has_data(c)) groups_.remove(c);
@@ -154,11 +157,11 @@ port::Pulled AgentSource::next(size_t bytes_max) {
       if (waits) break;
       groups_.remove(c);
       if (outcome.no_data == SourceReader::NoData::replaced)
-        parts_.scanner->replaced(g, outcome.stat);
+        parts_.scanner.replaced(g, outcome.stat);
       else if (outcome.no_data == SourceReader::NoData::unavailable)
-        parts_.scanner->lost(g);
+        parts_.scanner.lost(g);
       else
-        parts_.retirement->consider(g);
+        parts_.retirement.consider(g);
     }
     waits ? groups_.suspend(*group) : groups_.end_turn(*group);  // ready() lists a suspended group again
   }
@@ -169,8 +172,8 @@ port::Pulled AgentSource::next(size_t bytes_max) {
 port::Batch AgentSource::hand_out(Cursor& c, SourceReader::Read read) {
   port::Batch& batch = read.batch;
   if (c.read < c.sent_before) count({.maybe_duplicate = batch.events}, nullptr);  // from a tail copy
-  mark_before_unsynced(parts_, c, batch.last);
-  parts_.ledger->ids().assign(c, batch, read.window);
+  mark_before_unsynced(parts_.ledger, c, batch.last);
+  parts_.ledger.ids().assign(c, batch, read.window);
   c.read = batch.last;
   c.reservation.sent_below = std::max(c.reservation.sent_below, c.read);
   c.read_window = read.window;
@@ -181,7 +184,7 @@ port::Batch AgentSource::hand_out(Cursor& c, SourceReader::Read read) {
   c.events.split_since.reset();
   c.events.filtered.insert(c.events.filtered.end(), read.filtered.begin(), read.filtered.end());
   if (read.converted > 0 && std::exchange(converted_in_turn_, converted_in_turn_ + read.converted) == 0)
-    parts_.post([this] {
+    post_if_alive(parts_.loop, parts_.run, [this] {
       if (std::exchange(converted_in_turn_, 0) >= kConvertedPerTurn) wake();
     });
   c.handed.push_back({batch.last, read.window, parts_.loop.wall_now(), batch.events, read.lost_bytes});
@@ -189,13 +192,13 @@ port::Batch AgentSource::hand_out(Cursor& c, SourceReader::Read read) {
   queued_events_ += batch.events;
   // In time, so that the next ones need not wait.
   if (c.reservation.durable != 0 &&
-      c.reservation.durable - std::min(c.reservation.durable, c.read) < parts_.reader->step_max(c) * 3 / 2)
-    ask_for_more(parts_, streams_, c);
+      c.reservation.durable - std::min(c.reservation.durable, c.read) < parts_.reader.step_max(c) * 3 / 2)
+    ask_for_more(parts_.ledger, streams_, c);
   if (read.dead_letter) {
     c.dead.push_back({batch.last, 1});
     ++c.queued_events;
     ++queued_events_;
-    parts_.ledger->touch(c);
+    parts_.ledger.touch(c);
     letters_.write({parts_.loop.wall_now(), route_, target_.name, c.generation->category, "line_oversize", c.stream,
                     batch.first, batch.last, std::move(*read.dead_letter)});
   }
@@ -208,14 +211,14 @@ void AgentSource::will_use(StreamId stream, const std::string& receiver, port::T
   if (!c) return;  // closed meanwhile: nothing of it is left to send
   bool known = std::find(c->receivers.begin(), c->receivers.end(), receiver) != c->receivers.end();
   if (!known) c->receivers.push_back(receiver);
-  parts_.ledger->touch(*c);
-  parts_.ledger->touch(*c->generation);
-  parts_.ledger->when_durable(std::move(durable));
+  parts_.ledger.touch(*c);
+  parts_.ledger.touch(*c->generation);
+  parts_.ledger.when_durable(std::move(durable));
 }
 
 /// Runs `durable` when the counters are on disk as they are now: they are held back until the dead letters are.
 void AgentSource::persist_now(port::Task durable) {
-  letters_.when_written([this, t = std::move(durable)]() mutable { parts_.ledger->when_durable(std::move(t)); });
+  letters_.when_written([this, t = std::move(durable)]() mutable { parts_.ledger.when_durable(std::move(t)); });
 }
 
 void AgentSource::advanced(StreamId stream, uint64_t settled, uint64_t events, uint64_t duplicates) {
@@ -252,22 +255,22 @@ void AgentSource::advanced(StreamId stream, uint64_t settled, uint64_t events, u
     if (c.lost && settled == *c.end) count_lost(c);
   }
   counts_.settled(c, from, before, counted_);
-  parts_.ledger->arrivals().touch(*c.generation);
+  parts_.ledger.arrivals().touch(*c.generation);
   // At the end of the sent events the queue is empty, even if the caller counted other numbers.
   passed = c.settled == c.read ? c.queued_events : std::min(passed, c.queued_events);
   c.queued_events -= passed;
   queued_events_ -= std::min(passed, queued_events_);
-  parts_.ledger->touch(c);
-  parts_.ledger->touch(*this);
+  parts_.ledger.touch(c);
+  parts_.ledger.touch(*this);
   if (c.settled != c.read) return;
-  parts_.retirement->consider(*c.generation);
+  parts_.retirement.consider(*c.generation);
   if (std::exchange(c.at_hole, false) && has_data(c)) ready(c);
 }
 
 /// Version 0.1.0 stored no far position without ack = "far", so the ledger writes such cursors again.
 std::vector<port::OpenStream> AgentSource::open_streams() {
   streams_.each([this](Cursor& c) {
-    if (!wants_far() && c.record.far < c.record.settled && !c.receivers.empty()) parts_.ledger->touch(c);
+    if (!wants_far() && c.record.far < c.record.settled && !c.receivers.empty()) parts_.ledger.touch(c);
   });
   return streams_.open();
 }
@@ -281,12 +284,12 @@ port::WriteBatch AgentSource::advance_entries(StreamId stream, uint64_t settled,
   advanced(stream, settled, events, 0);
   c->far = c->streams.far_own = c->settled;  // a sink of this node is the end of the way
   Generation& g = *c->generation;
-  if (wants_far()) parts_.retirement->consider(g);
+  if (wants_far()) parts_.retirement.consider(g);
   if (!g.record.stored) entries.put(generation_key(g.id), encode(Ledger::record_of(g)));
   if (!g.record.stored && g.record.has_reading) entries.put(reading_key(g.id), encode(Conversions::record_of(g)));
   if (g.sync.marks_stored) entries.put(marks_key(g.id), encode_marks(g));  // the ledger may write them later than this
   entries.put(cursor_key(g.id, target_.name), encode(Ledger::record_of(*c)));
-  entries.put(counter_key(parts_.counted_route(route_), target_.name), encode(counted_));
+  entries.put(counter_key(counted_route(parts_.options, route_), target_.name), encode(counted_));
   return entries;
 }
 
@@ -295,13 +298,13 @@ void AgentSource::far_advanced(StreamId stream, uint64_t far) {
   if (!c) return;
   const uint64_t before = c->far;
   for (const StreamId ended : streams_.far_advanced(*c, stream, far)) {
-    parts_.ledger->touch(*c);
-    parts_.ledger->when_durable([this, ended] { closed(ended); });  // receivers forget it then
+    parts_.ledger.touch(*c);
+    parts_.ledger.when_durable([this, ended] { closed(ended); });  // receivers forget it then
   }
   if (c->far == before) return;
-  parts_.ledger->arrivals().touch(*c->generation);
-  parts_.ledger->touch(*c);
-  parts_.retirement->consider(*c->generation);
+  parts_.ledger.arrivals().touch(*c->generation);
+  parts_.ledger.touch(*c);
+  parts_.retirement.consider(*c->generation);
 }
 
 void AgentSource::rejected(StreamId stream, uint64_t first, uint64_t last, Slice block, const std::string& reason) {
@@ -312,14 +315,14 @@ void AgentSource::rejected(StreamId stream, uint64_t first, uint64_t last, Slice
   auto at = std::find_if(c->dead.begin(), c->dead.end(), [last](const DeadRange& d) { return d.last >= last; });
   if (at != c->dead.end() && at->last == last) return;  // repeated: rejects are reported until they are settled
   c->dead.insert(at, {last, events});
-  parts_.ledger->touch(*c);
+  parts_.ledger.touch(*c);
   letters_.write({parts_.loop.wall_now(), route_, target_.name, c->generation->category, reason, stream, first, last,
                   std::move(block)});
 }
 
 void AgentSource::discarded(const NodeId& origin, const std::string& category, uint64_t events) {
   if (target_.book) target_.book->count_discarded(origin, category, events);
-  parts_.ledger->touch(*this);
+  parts_.ledger.touch(*this);
 }
 
 void AgentSource::rerouted_unasked(uint64_t events, port::Task durable) {
@@ -331,11 +334,11 @@ void AgentSource::count(const CounterRecord& more, const Cursor* unread_by) {
   if (unread_by) counts_.vanished(*unread_by, more.dropped_bytes, 0);
   counted_.maybe_duplicate += more.maybe_duplicate;
   counted_.dropped_bytes += more.dropped_bytes;
-  parts_.ledger->touch(*this);
+  parts_.ledger.touch(*this);
   if (more.dropped_bytes == 0) return;
-  parts_.ledger->touch_loss(*this);
+  parts_.ledger.touch_loss(*this);
   // A loss is stored before its alarm can be resolved. Otherwise a crash would count and report it a second time.
-  if (parts_.running) parts_.ledger->when_durable([] {});  // a start writes anyway
+  if (parts_.run.running) parts_.ledger.when_durable([] {});  // a start writes anyway
 }
 
 void AgentSource::renew(StreamId stream) {
@@ -343,7 +346,7 @@ void AgentSource::renew(StreamId stream) {
   if (!c) return;
   ++parts_.stats.renewed;
   log_error("stream_renewed", {{"target", target_.name},
-                               {"path", parts_.path(*c->generation)},
+                               {"path", source_path(parts_.options, *c->generation)},
                                {"reason", "a receiver knows more of it than this node: was it rolled back?"}});
   if (const uint64_t copied = c->generation->tail.copied.end(); c->end && c->settled < copied) {
     c->sent_before = copied;
@@ -354,11 +357,11 @@ void AgentSource::renew(StreamId stream) {
     groups_.remove(*c);
     wake();
   } else {
-    count({.maybe_duplicate = parts_.reader->lines(*c->generation, c->settled, c->generation->size).value_or(0)},
+    count({.maybe_duplicate = parts_.reader.lines(*c->generation, c->settled, c->generation->size).value_or(0)},
           nullptr);
   }
   renew_cursor(*c);
-  if (c->end) parts_.retirement->consider(*c->generation);
+  if (c->end) parts_.retirement.consider(*c->generation);
 }
 
 void AgentSource::renew_cursor(Cursor& c) {
@@ -381,7 +384,7 @@ void AgentSource::renew_cursor(Cursor& c) {
   c.dead.clear();
   c.events.filtered.clear();
   c.receivers.clear();
-  parts_.ledger->touch(c);
+  parts_.ledger.touch(c);
   if (has_data(c)) ready(c);
 }
 
@@ -403,7 +406,7 @@ void AgentSource::count_lost(Cursor& c) {
   const uint64_t missing = c.lost->missing_bytes(*c.end);
   if (missing == 0) return;
   log_warn("source_bytes_dropped",
-           {{"target", target_.name}, {"path", parts_.path(*c.generation)}, {"bytes", missing}});
+           {{"target", target_.name}, {"path", source_path(parts_.options, *c.generation)}, {"bytes", missing}});
   parts_.stats.dropped_bytes += missing;
   count({.dropped_bytes = missing}, &c);
 }
@@ -411,8 +414,8 @@ void AgentSource::count_lost(Cursor& c) {
 void AgentSource::recovered(const Cursor& c, uint64_t bytes) {
   counts_.vanished(c, 0, bytes);
   counted_.dropped_bytes -= std::min(bytes, counted_.dropped_bytes);
-  parts_.ledger->touch_loss(*this);
-  parts_.ledger->touch(*this);
+  parts_.ledger.touch_loss(*this);
+  parts_.ledger.touch(*this);
 }
 
 void AgentSource::closed(StreamId stream) {

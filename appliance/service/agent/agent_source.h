@@ -15,6 +15,7 @@
 #include "base/release_rule.h"
 #include "base/watchers.h"
 #include "port/event_source.h"
+#include "service/agent/agent_run.h"
 #include "service/agent/cursor_streams.h"
 #include "service/agent/delayed_reads.h"
 #include "service/agent/generation_table.h"
@@ -27,9 +28,33 @@
 
 namespace ph::agent {
 
+class Backlogs;
+class Retirement;
+class Scanner;
+class TailCopier;
+class TailCopyFiles;
+
 class AgentSource : public port::EventSource {
  public:
-  AgentSource(Parts& parts, std::string route, TargetOptions target, CounterRecord counters);
+  struct Parts {
+    const AgentOptions& options;
+    const AgentRun& run;
+    port::Loop& loop;
+    port::DiskQueue& disk;
+    port::DeadLetters& dead_letters;
+    AgentStats& stats;
+    TailStats& tail_stats;
+    GenerationTable& table;
+    Ledger& ledger;
+    SourceReader& reader;
+    Retirement& retirement;
+    TailCopyFiles& copy_files;
+    TailCopier& copier;
+    Backlogs& backlogs;
+    Scanner& scanner;
+  };
+
+  AgentSource(const Parts& parts, std::string route, TargetOptions target, CounterRecord counters);
 
   const std::string& route() const override { return route_; }
   const std::string& target() const override { return target_.name; }
@@ -57,7 +82,7 @@ class AgentSource : public port::EventSource {
   }
   void on_closed(std::move_only_function<void(StreamId)> closed) override { on_closed_ = std::move(closed); }
   port::TargetCounters counters() const override;
-  Mark mark() const override { return MarkedLines(parts_, *this); }
+  Mark mark() const override { return MarkedLines(parts_.loop, parts_.table, parts_.backlogs, *this); }
   std::shared_ptr<void> watch(std::function<void(const port::Batch&)> seen) override {
     return watchers_.add(std::move(seen));
   }
@@ -91,7 +116,7 @@ class AgentSource : public port::EventSource {
   friend class Ledger;  // stores counts_ with the cursors, and tells waiting_ of their changes
   port::Batch hand_out(Cursor& c, SourceReader::Read read);
 
-  Parts& parts_;
+  const Parts parts_;
   std::string route_;
   TargetOptions target_;
   CounterRecord counted_;
@@ -101,7 +126,8 @@ class AgentSource : public port::EventSource {
   OrderingGroups groups_;
   LetterWriter letters_;
   DelayedReads again_;
-  TailCopyReader copy_reader_{parts_};
+  TailCopyReader copy_reader_{
+      {parts_.options, parts_.loop, parts_.stats, parts_.tail_stats, parts_.reader, parts_.copy_files}};
   uint64_t queued_events_ = 0;
   uint64_t converted_in_turn_ = 0;  // bytes of files
   port::Task on_ready_;

@@ -1,5 +1,7 @@
 #include "service/agent/archive_index.h"
 
+#include "service/agent/source_options.h"
+
 #include <algorithm>
 #include <functional>
 #include <tuple>
@@ -55,7 +57,7 @@ std::vector<std::string> ArchiveIndex::originals_of(const std::string& name) {
 
 void ArchiveIndex::keep_for_turn() {
   if (std::exchange(kept_, true)) return;
-  parts_.post([this] {
+  post_if_alive(parts_.loop, parts_.run, [this] {
     kept_ = false;
     listings_.clear();
     latest_.clear();
@@ -65,12 +67,12 @@ void ArchiveIndex::keep_for_turn() {
 
 const Generation* ArchiveIndex::latest_of(const LogName& log) {
   keep_for_turn();
-  if (const auto known = latest_.find(log); known != latest_.end()) return parts_.table->find(known->second);
+  if (const auto known = latest_.find(log); known != latest_.end()) return parts_.table.find(known->second);
   const std::string group = group_of(log.directory, log.original);
   const Generation* latest = nullptr;
-  if (!group.ends_with('/') || parts_.table->group_size(group) <= kSearchedGroupMax)
-    parts_.table->each_in_group(group, [&](const Generation& g) {
-      if (parts_.tails(g) && !g.cursors.empty() && log_of(g) == log) latest = &g;
+  if (!group.ends_with('/') || parts_.table.group_size(group) <= kSearchedGroupMax)
+    parts_.table.each_in_group(group, [&](const Generation& g) {
+      if (is_tailed(parts_.options, g) && !g.cursors.empty() && log_of(g) == log) latest = &g;
     });
   if (latest) latest_[log] = latest->id;
   return latest;
@@ -92,7 +94,7 @@ const Generation* ArchiveIndex::named_owner(const Archive& archive) {
 
 bool ArchiveIndex::excluded(const std::string& directory, const std::string& name) const {
   const auto tree = tree_of(parts_.options.directories, directory);
-  const std::string path = parts_.path(directory, name);
+  const std::string path = source_path(parts_.options, directory, name);
   const std::string_view top = tree ? parts_.options.directories[*tree].dir : parts_.options.dir;
   return std::ranges::any_of(
       tree ? parts_.options.directories[*tree].exclude : parts_.options.exclude, [&](const std::string& mask) {
@@ -104,8 +106,8 @@ const ArchiveIndex::Logs& ArchiveIndex::logs_of(const std::string& directory) {
   keep_for_turn();
   if (logs_) return (*logs_)[directory];
   logs_.emplace();
-  parts_.table->each([this](const Generation& g) {
-    if (!parts_.tails(g) || g.cursors.empty()) return;
+  parts_.table.each([this](const Generation& g) {
+    if (!is_tailed(parts_.options, g) || g.cursors.empty()) return;
     const LogName log = log_of(g);
     Logs& logs = (*logs_)[log.directory];
     if (logs.all.size() < kLogsComparedMax) logs.all.insert(log);
@@ -126,7 +128,7 @@ std::set<LogName> ArchiveIndex::logs_in(const std::string& directory) {
 ArchiveIndex::Owner ArchiveIndex::owner_of(const Archive& archive) {
   const auto among = [this](const std::map<std::string, StreamId>& logs, const std::string& key) {
     const auto log = logs.find(key);
-    return log == logs.end() ? nullptr : parts_.table->find(log->second);
+    return log == logs.end() ? nullptr : parts_.table.find(log->second);
   };
   const Generation* owner = named_owner(archive);
   const std::string base = base_name(archive.plain_name);

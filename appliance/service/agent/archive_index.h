@@ -8,10 +8,13 @@
 #include <string>
 #include <vector>
 
+#include "service/agent/agent_run.h"
 #include "service/agent/past_files.h"
 #include "store/chunk/compressor.h"
 
 namespace ph::agent {
+
+class GenerationTable;
 
 struct Archive {
   std::string directory;
@@ -26,7 +29,15 @@ struct Archive {
 
 class ArchiveIndex {
  public:
-  explicit ArchiveIndex(Parts& parts) : parts_(parts) {}
+  struct Parts {
+    const AgentOptions& options;
+    const AgentRun& run;
+    port::Loop& loop;
+    const SourceTree& tree;
+    GenerationTable& table;
+  };
+
+  explicit ArchiveIndex(const Parts& parts) : parts_(parts) {}
 
   /// Returns the archives in a directory that are named after the log, the oldest first. With `unnamed`, the latest of
   /// those that are named after no log follow.
@@ -63,7 +74,7 @@ class ArchiveIndex {
   bool excluded(const std::string& directory, const std::string& name) const;
   void keep_for_turn();
 
-  Parts& parts_;
+  const Parts parts_;
   std::map<LogName, LogName> learned_;  // by directory and base name of an archive
   // For one turn of the loop:
   std::map<std::string, Listing> listings_;

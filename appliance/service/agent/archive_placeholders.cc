@@ -23,7 +23,7 @@ bool ArchivePlaceholders::is_placeholder(const Generation& g) {
 }
 
 void ArchivePlaceholders::load(Generation& g) {
-  std::erase_if(ids_, [this](StreamId id) { return parts_.table->find(id) == nullptr; });
+  std::erase_if(ids_, [this](StreamId id) { return table_.find(id) == nullptr; });
   g.seen.verified = g.seen.unreadable = true;
   ids_.push_back(g.id);
 }
@@ -31,9 +31,9 @@ void ArchivePlaceholders::load(Generation& g) {
 /// It has the name of the owner's log, so that it changes no decision about the log to which an archive belongs.
 void ArchivePlaceholders::add(const Archive& archive, const Generation& owner) {
   if (has(archive) || ids_.size() >= kPlaceholdersMax) return;
-  Generation& g = parts_.table->create(
-      {archive.directory, log_of(owner).original, owner.group, owner.category, owner.settings.shown_path},
-      {.owner = archive.stat.owner});
+  Generation& g =
+      table_.create({archive.directory, log_of(owner).original, owner.group, owner.category, owner.settings.shown_path},
+                    {.owner = archive.stat.owner});
   g.prefix = fingerprint_of_inode(archive.stat);
   load(g);
 }
@@ -43,11 +43,11 @@ void ArchivePlaceholders::remove(const Archive& archive) {
   if (!g) return;
   std::erase(ids_, g->id);
   g->prefix = {};
-  parts_.table->end(*g);
+  table_.end(*g);
 }
 
 Result<std::optional<std::string>> ArchivePlaceholders::archive_of(const Generation& g) const {
-  const auto opened = parts_.tree.directory(g.directory);
+  const auto opened = tree_.directory(g.directory);
   if (!opened && opened.error().code == port::file_errors::not_found) return std::nullopt;
   if (!opened) return std::unexpected(opened.error());
   std::optional<std::string> name;
@@ -63,7 +63,7 @@ Generation* ArchivePlaceholders::find(const Archive& archive) const {
   if (ids_.empty()) return nullptr;
   const Prefix wanted = fingerprint_of_inode(archive.stat);
   for (const StreamId id : ids_)
-    if (Generation* const g = parts_.table->find(id);
+    if (Generation* const g = table_.find(id);
         g && g->readable() && g->prefix == wanted && g->directory == archive.directory)
       return g;
   return nullptr;

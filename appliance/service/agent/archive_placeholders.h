@@ -13,9 +13,11 @@
 
 namespace ph::agent {
 
+class GenerationTable;
+
 class ArchivePlaceholders {
  public:
-  explicit ArchivePlaceholders(Parts& parts) : parts_(parts) {}
+  ArchivePlaceholders(const SourceTree& tree, GenerationTable& table) : tree_(tree), table_(table) {}
 
   static bool is_placeholder(const Generation& g);
 
@@ -32,7 +34,8 @@ class ArchivePlaceholders {
  private:
   Generation* find(const Archive& archive) const;
 
-  Parts& parts_;
+  const SourceTree& tree_;
+  GenerationTable& table_;
   std::vector<StreamId> ids_;
 };
 

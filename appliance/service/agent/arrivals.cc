@@ -9,6 +9,7 @@
 #include "base/stored_records.h"
 #include "service/agent/agent_source.h"
 #include "service/agent/ledger.h"
+#include "service/agent/source_options.h"
 
 namespace ph::agent {
 namespace {
@@ -37,16 +38,16 @@ ArrivalTimes::Pages united(ArrivalTimes::Pages a, ArrivalTimes::Pages b) {
 
 }  // namespace
 
-Arrivals::Arrivals(Parts& parts) : parts_(parts), timer_(parts.loop.make_timer()) {}
+Arrivals::Arrivals(const Parts& parts) : parts_(parts), timer_(parts.loop.make_timer()) {}
 
 Result<> Arrivals::load() {
   // No run has missed the lines that a new agent finds. An old date could make a server delete them at once.
-  if (!parts_.last_run.targets_known && parts_.table->size() == 0) earliest_ = parts_.loop.wall_now();
+  if (!parts_.run.last.targets_known && parts_.table.size() == 0) earliest_ = parts_.loop.wall_now();
   return parts_.store.scan(kArrivalsPrefix, [this](ByteView key, ByteView value) {
     const ByteView numbers = key.substr(kArrivalsPrefix.size());
     const StreamId id{numbers.size() == 16 ? load_key(numbers.data()) : 0};
-    if (parts_.last_run.of_other_parts.contains(id)) return true;
-    Generation* const g = parts_.table->find(id);
+    if (parts_.run.last.of_other_parts.contains(id)) return true;
+    Generation* const g = parts_.table.find(id);
     const uint64_t page = g ? load_key(numbers.data() + 8) : 0;
     if (g && (g->arrivals.times.parts() == 0 || page == g->arrivals.stored_pages.last) &&
         g->arrivals.times.load_page(page, value)) {
@@ -55,9 +56,9 @@ Result<> Arrivals::load() {
     }
     if (g) {
       stored::removing("agent_arrivals", key);
-      log_warn("arrival_times_damaged", {{"path", parts_.path(*g)}});
+      log_warn("arrival_times_damaged", {{"path", source_path(parts_.options, *g)}});
     }
-    parts_.ledger->remove(std::string(key));
+    parts_.ledger.remove(std::string(key));
     return true;
   });
 }
@@ -73,7 +74,7 @@ void Arrivals::note(Generation& g, bool found) {
     g.arrivals.written_end = g.size;
   }
   // Bytes that the agent finds late are at least as old as the last change of their file.
-  const bool late = found || !parts_.running || (first && g.retirement.overdue);
+  const bool late = found || !parts_.run.running || (first && g.retirement.overdue);
   const WallTime earliest = first ? earliest_ : times.find(times.end()).at;
   times.note(first_readable(g), g.size, late ? std::min(now, std::max(written, earliest)) : now);
   limit(g);
@@ -88,19 +89,20 @@ bool Arrivals::is_older_than_agent(const Generation& g) const {
 
 void Arrivals::limit(Generation& g) {
   const auto thin = [this](Generation& large) {
-    log_info("arrival_times_merged", {{"path", parts_.path(large)}, {"parts", large.arrivals.times.parts()}});
+    log_info("arrival_times_merged",
+             {{"path", source_path(parts_.options, large)}, {"parts", large.arrivals.times.parts()}});
     large.arrivals.times.thin();
     ++parts_.stats.time_merges;
     touch(large);
   };
   if (g.arrivals.times.parts() > kPartsMax) thin(g);
-  if (++added_ < kPartsMax + parts_.table->size()) return;
+  if (++added_ < kPartsMax + parts_.table.size()) return;
   added_ = 0;
   size_t all = 0;
-  parts_.table->each([&all](const Generation& each) { all += each.arrivals.times.parts(); });
-  if (all <= kPartsInAll + ArrivalTimes::kPageParts * parts_.table->size()) return;
-  const size_t average = all / parts_.table->size();
-  parts_.table->each([&](Generation& each) {
+  parts_.table.each([&all](const Generation& each) { all += each.arrivals.times.parts(); });
+  if (all <= kPartsInAll + ArrivalTimes::kPageParts * parts_.table.size()) return;
+  const size_t average = all / parts_.table.size();
+  parts_.table.each([&](Generation& each) {
     if (each.arrivals.times.parts() > average / 2) thin(each);
   });
 }
@@ -128,7 +130,7 @@ void Arrivals::round() {
   const auto batch = std::make_shared<port::WriteBatch>();
   std::vector<std::pair<StreamId, ArrivalTimes::Pages>> staged;  // with their pages before
   for (const StreamId id : std::exchange(touched_, {})) {
-    Generation* const g = parts_.table->find(id);
+    Generation* const g = parts_.table.find(id);
     if (!g) continue;
     g->arrivals.times.forget(first_readable(*g));
     const bool needed = times_needed(*g);
@@ -145,11 +147,11 @@ void Arrivals::round() {
   if (batch->empty()) return;
   const auto outcome = std::make_shared<Result<>>();
   parts_.disk.run([batch, outcome, &store = parts_.store] { *outcome = store.write(*batch, false); },
-                  [this, alive = parts_.alive, outcome, staged = std::move(staged)] {
+                  [this, alive = parts_.run.alive, outcome, staged = std::move(staged)] {
                     if (!*alive || *outcome) return;
                     ++parts_.stats.store_failures;
                     for (const auto& [id, before] : staged) {
-                      Generation* const g = parts_.table->find(id);
+                      Generation* const g = parts_.table.find(id);
                       if (!g) continue;
                       g->arrivals.stored_pages = united(g->arrivals.stored_pages, before);
                       g->arrivals.pages_failed = true;
@@ -160,7 +162,7 @@ void Arrivals::round() {
 
 void Arrivals::write_with_ledger(const port::WriteBatch& batch) const {
   for (const port::WriteBatch::Entry& entry : batch.entries())
-    entry.value ? parts_.ledger->put(entry.key, *entry.value) : parts_.ledger->remove(entry.key);
+    entry.value ? parts_.ledger.put(entry.key, *entry.value) : parts_.ledger.remove(entry.key);
 }
 
 void Arrivals::forget(Generation& g) {
@@ -173,7 +175,7 @@ void Arrivals::stop() {
   stopped_ = true;
   timer_->cancel();
   port::WriteBatch batch;
-  parts_.table->each([&](Generation& g) {
+  parts_.table.each([&](Generation& g) {
     const bool stored = g.arrivals.stored_pages.first != g.arrivals.stored_pages.last;
     if (stored && !touched_.contains(g.id)) return;
     g.arrivals.times.forget(first_readable(g));

@@ -11,16 +11,30 @@
 #include <memory>
 #include <set>
 
+#include "service/agent/agent_run.h"
 #include "service/agent/generation_table.h"
 
 namespace ph::agent {
 
+class Ledger;
+
 class Arrivals {
  public:
+  struct Parts {
+    const AgentOptions& options;
+    const AgentRun& run;
+    port::Loop& loop;
+    port::DiskQueue& disk;
+    port::KeyedStore& store;
+    AgentStats& stats;
+    GenerationTable& table;
+    Ledger& ledger;
+  };
+
   static constexpr size_t kPartsMax = 16'384;
   static constexpr size_t kPartsInAll = 16 * kPartsMax;
 
-  explicit Arrivals(Parts& parts);
+  explicit Arrivals(const Parts& parts);
 
   /// Call it when the generations are loaded, before the first scan. Errors: of the store.
   Result<> load();
@@ -43,7 +57,7 @@ class Arrivals {
   void stage(Generation& g, bool keeps, port::WriteBatch& to) const;
   void write_with_ledger(const port::WriteBatch& batch) const;
 
-  Parts& parts_;
+  const Parts parts_;
   const std::unique_ptr<port::Timer> timer_;
   std::set<StreamId> touched_;
   size_t added_ = 0;     // parts, since all were counted

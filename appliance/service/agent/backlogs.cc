@@ -5,6 +5,7 @@
 #include "base/log.h"
 #include "codec/event/block.h"
 #include "service/agent/agent_source.h"
+#include "service/agent/source_options.h"
 
 namespace ph::agent {
 namespace {
@@ -27,7 +28,7 @@ size_t unread_files(const std::vector<AgentSource*>& sources, const std::string&
 /// Returns null for files that the scanner has to judge now: those that it may refuse, and copies of other files.
 const std::vector<AgentSource*>* Backlogs::sources_if_deferrable(const FreshFile& file) const {
   if (file.directory.empty() || file.directory == kHiddenDirectory || in_tree(file.directory)) return nullptr;
-  const CategoryOptions* const options = parts_.options_of(file.source.category);
+  const CategoryOptions* const options = category_options(parts_.options, file.source.category);
   if ((options ? options->tail : parts_.options.tails()) || file.source.rotation > 0 || parts_.options.begins_at)
     return nullptr;
   const auto route = parts_.options.route_of(file.source.category);
@@ -54,7 +55,7 @@ void Backlogs::take(std::vector<FreshFile>& fresh, size_t from, Inodes& inodes, 
     if (!found.rights || !parts_.tree.distrust(file.directory, *found.rights, file.stat).empty()) return false;
     if (!has(file.directory)) {
       found.is_new = true;
-      by_directory_[file.directory] = {file.source.category, sources, parts_.table->reserve_orders(kOrdersOfBacklog)};
+      by_directory_[file.directory] = {file.source.category, sources, parts_.table.reserve_orders(kOrdersOfBacklog)};
     }
     add(by_directory_[file.directory], file, listed || found.is_new);
     if (!listed && unsynced_.size() < kUnsyncedMax)
@@ -114,7 +115,8 @@ void Backlogs::end_listing(const std::string& directory, bool complete) {
   }
   if (b.sum.files >= b.expected.files || b.sum.bytes >= b.expected.bytes) return;
   const uint64_t files = b.expected.files - b.sum.files, bytes = b.expected.bytes - b.sum.bytes;
-  log_warn("source_file_vanished", {{"path", parts_.path(directory, "")}, {"files", files}, {"size", bytes}});
+  log_warn("source_file_vanished",
+           {{"path", source_path(parts_.options, directory, "")}, {"files", files}, {"size", bytes}});
   parts_.stats.vanished += files;
   for (AgentSource* source : *b.sources) {
     parts_.stats.dropped_bytes += bytes;
@@ -137,9 +139,9 @@ void Backlogs::omit_none() {
 void Backlogs::pulled(const std::string& group) {
   if (by_directory_.empty() || !group.ends_with('/')) return;
   if (!has(group.substr(0, group.size() - 1)) || std::exchange(refill_posted_, true)) return;
-  parts_.post([this] {
+  post_if_alive(parts_.loop, parts_.run, [this] {
     refill_posted_ = false;
-    if (parts_.running) refill();
+    if (parts_.run.running) refill();
   });
 }
 
@@ -174,9 +176,9 @@ void Backlogs::admit(const std::string& directory, Backlog& backlog, Key key, ui
   backlog.sum.files -= std::min<uint64_t>(backlog.sum.files, 1);
   backlog.sum.bytes -= std::min(backlog.sum.bytes, stat->size);
   backlog.sum.oldest_ns = stat->modified_ns;  // the others are younger
-  const size_t before = parts_.table->size();
-  if (!parts_.table->by_inode(stat->device, stat->inode)) scan_.create(directory, key.second, *stat, order);
-  backlog.advanced = backlog.advanced || parts_.table->size() > before;
+  const size_t before = parts_.table.size();
+  if (!parts_.table.by_inode(stat->device, stat->inode)) scan_.create(directory, key.second, *stat, order);
+  backlog.advanced = backlog.advanced || parts_.table.size() > before;
 }
 
 std::map<std::string, Backlogs::Key> Backlogs::youngest(const AgentSource& source) const {

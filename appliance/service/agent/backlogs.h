@@ -12,6 +12,7 @@
 #include <utility>
 #include <vector>
 
+#include "service/agent/agent_run.h"
 #include "service/agent/generation_table.h"
 
 namespace ph::agent {
@@ -32,6 +33,16 @@ struct FreshFile {
 
 class Backlogs {
  public:
+  struct Parts {
+    const AgentOptions& options;
+    const AgentRun& run;
+    port::Loop& loop;
+    const SourceTree& tree;
+    AgentStats& stats;
+    const SourcesOfRoutes& sources_of_route;
+    GenerationTable& table;
+  };
+
   static constexpr size_t kWindow = 256;
 
   using Inodes = std::set<std::pair<uint64_t, uint64_t>>;
@@ -48,7 +59,9 @@ class Backlogs {
     int64_t oldest_ns = INT64_MAX;
   };
 
-  Backlogs(Parts& parts, Scan scan) : parts_(parts), scan_(std::move(scan)) {}
+  explicit Backlogs(const Parts& parts) : parts_(parts) {}
+  /// The scanner calls it once, before any file is listed.
+  void set_scan(Scan scan) { scan_ = std::move(scan); }
 
   /// Takes the files that have to wait out of `fresh`, from the index `from` on, and out of `inodes`. `listed`: they
   /// are part of a listing.
@@ -97,7 +110,7 @@ class Backlogs {
   void refill(const std::string& directory, Backlog& backlog);
   void admit(const std::string& directory, Backlog& backlog, Key key, uint64_t order);
 
-  Parts& parts_;
+  const Parts parts_;
   Scan scan_;
   std::map<std::string, Backlog> by_directory_;
   std::set<std::pair<std::string, std::string>> unsynced_;

@@ -10,6 +10,7 @@
 #include "port/read_range.h"
 #include "service/agent/agent_source.h"
 #include "service/agent/ledger.h"
+#include "service/agent/source_options.h"
 
 namespace ph::agent {
 namespace {
@@ -21,9 +22,9 @@ void add_pin(Cursor& c, uint64_t until, const Conversion* conversion) {
 }
 
 /// Docker writes this file before it starts the container. Returns no fields if it cannot be read.
-std::string read_docker_fields(const Parts& parts, const Generation& g) {
+std::string read_docker_fields(const SourceTree& tree, const Generation& g) {
   constexpr uint64_t kConfigMax = 1024UL * 1024;
-  const auto file = parts.tree.open_file(g.directory, std::string(kDockerConfig));
+  const auto file = tree.open_file(g.directory, std::string(kDockerConfig));
   const auto stat = file ? (*file)->stat() : std::unexpected(file.error());
   if (!stat || stat->size > kConfigMax) return {};
   return docker_fields(port::read_range(**file, 0, stat->size).value_or(""));
@@ -56,8 +57,8 @@ Result<> Conversions::load(const std::function<Result<>(const Error&, ByteView k
     auto record = decode_reading(value);
     const StreamId id{key.size() == kReadingPrefix.size() + 8 ? load_key(key.data() + kReadingPrefix.size()) : 0};
     if (!record) outcome = damaged(record.error(), key);
-    if (!record || (!parts_.table->find(id) && !parts_.last_run.of_other_parts.contains(id))) {
-      parts_.ledger->remove(std::string(key));
+    if (!record || (!parts_.table.find(id) && !parts_.run.last.of_other_parts.contains(id))) {
+      parts_.ledger.remove(std::string(key));
     } else {
       used.insert(record->rules);
       for (const ReadingRecord::Pin& pin : record->pins) used.insert(pin.rules);
@@ -73,11 +74,11 @@ Result<> Conversions::load(const std::function<Result<>(const Error&, ByteView k
     if (made && *made && used.contains((*made)->id))
       (*made)->stored = true;
     else if (parts_.options.run.part.suffix.empty())  // it writes first, so another agent can store the rules again
-      parts_.ledger->remove(std::string(key));
+      parts_.ledger.remove(std::string(key));
     return outcome.has_value();
   }));
   PH_TRY(outcome);
-  parts_.table->each([&](Generation& g) {
+  parts_.table.each([&](Generation& g) {
     g.record.has_reading = readings.contains(g.id);
     restore(g, g.record.has_reading ? readings[g.id] : ReadingRecord{});
   });
@@ -87,7 +88,7 @@ Result<> Conversions::load(const std::function<Result<>(const Error&, ByteView k
 /// A link of the kubelet may lead to a log of Docker, so the path of the file itself comes first.
 LogFormat Conversions::default_format(const Generation& g) const {
   if (!in_tree(g.directory)) return LogFormat::lines;
-  const LogFormat own = format_of_path(parts_.path(g));
+  const LogFormat own = format_of_path(source_path(parts_.options, g));
   return own != LogFormat::lines ? own : format_of_path(g.settings.shown_path);
 }
 
@@ -105,7 +106,7 @@ void Conversions::choose(Generation& g, LogFormat by_default) {
     const auto route = parts_.options.route_of(category);
     return route && *route < parts_.options.routes.size() ? &parts_.options.routes[*route].filters : nullptr;
   };
-  if (g.settings.route && parts_.tails(g))
+  if (g.settings.route && is_tailed(parts_.options, g))
     rules.filters = with_base_filters(g.category, g.settings.route->categories, filters_of);
   const auto made = make(std::move(rules));
   PH_ASSERT(made.has_value(), "load() has checked the filters of each route");
@@ -114,15 +115,15 @@ void Conversions::choose(Generation& g, LogFormat by_default) {
 
 void Conversions::restore(Generation& g, const ReadingRecord& record) {
   g.settings.shown_path = !record.path.empty() ? record.path
-                          : g.in_hidden()      ? parts_.path(g.group, "")
-                                               : parts_.path(g);
+                          : g.in_hidden()      ? source_path(parts_.options, g.group, "")
+                                               : source_path(parts_.options, g);
   g.settings.facts = record.facts;
   // A log that was begun as plain lines stays so until its rotation, so that no file changes its form halfway.
   const Conversion* const stored = with_id(record.rules);
   const bool plain = record.rules == 0 || (stored && stored->rules.format == LogFormat::lines);
   choose(g, plain ? LogFormat::lines : default_format(g));
   if ((!g.readable() && !g.tail.copied.exists()) || g.cursors.empty()) return;
-  const bool stopped = parts_.last_run.stopped_cleanly;
+  const bool stopped = parts_.run.last.stopped_cleanly;
   uint64_t size = UINT64_MAX;  // a file under another name is a rotation, which does not grow
   if (const auto stat = stopped ? std::nullopt : parts_.tree.stat(g.directory, g.name).value_or(std::nullopt))
     if (identity_of(*stat) == g.identity) size = stat->size;
@@ -149,7 +150,7 @@ void Conversions::restore(Generation& g, const ReadingRecord& record) {
 void Conversions::begin(Generation& g) {
   choose(g, default_format(g));
   if (g.settings.conversion && g.settings.conversion->rules.format == LogFormat::docker)
-    g.settings.facts.fields = read_docker_fields(parts_, g);
+    g.settings.facts.fields = read_docker_fields(parts_.tree, g);
   if (g.settings.conversion || in_tree(g.directory) || (g.settings.route && !g.settings.route->node_name.empty()))
     write(g, false);
 }
@@ -183,13 +184,13 @@ ReadingRecord Conversions::record_of(const Generation& g) {
 void Conversions::write(Generation& g, bool complete) {
   const auto store_rules = [this](uint64_t id) {
     if (id != 0 && !std::exchange(known_.at(id).stored, true))
-      parts_.ledger->put(rules_key(id), encode(known_.at(id).rules));
+      parts_.ledger.put(rules_key(id), encode(known_.at(id).rules));
   };
   ReadingRecord record = record_of(g);
   record.complete = complete;
   store_rules(record.rules);
   for (const ReadingRecord::Pin& pin : record.pins) store_rules(pin.rules);
-  parts_.ledger->put(reading_key(g.id), encode(record));
+  parts_.ledger.put(reading_key(g.id), encode(record));
   g.record.has_reading = true;
 }
 

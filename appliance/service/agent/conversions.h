@@ -14,9 +14,12 @@
 #include "core/agent/conversion_records.h"
 #include "core/agent/source_fields.h"
 #include "core/filter/filter.h"
+#include "service/agent/agent_run.h"
 #include "service/agent/generation_table.h"
 
 namespace ph::agent {
+
+class Ledger;
 
 struct Conversion {
   uint64_t id = 0;
@@ -27,7 +30,16 @@ struct Conversion {
 
 class Conversions {
  public:
-  explicit Conversions(Parts& parts) : parts_(parts) {}
+  struct Parts {
+    const AgentOptions& options;
+    const AgentRun& run;
+    port::KeyedStore& store;
+    const SourceTree& tree;
+    GenerationTable& table;
+    Ledger& ledger;
+  };
+
+  explicit Conversions(const Parts& parts) : parts_(parts) {}
 
   /// Sets the conversions of the stored generations, and writes their records with the next flush. `damaged` decides
   /// about an unreadable record. Errors: of the store, of `damaged`, agent.bad_pattern.
@@ -53,7 +65,7 @@ class Conversions {
   void restore(Generation& g, const ReadingRecord& record);
   void write(Generation& g, bool complete);
 
-  Parts& parts_;
+  const Parts parts_;
   std::map<uint64_t, Conversion> known_;  // by id
 };
 

@@ -10,7 +10,7 @@ namespace ph::agent {
 
 /// Gives each record the identity of the copy that has taken the place of its file. Returns the generations of these
 /// records. Call it before they are loaded; the first scan then verifies the content as after any start.
-std::vector<StreamId> follow_copied_files(const Parts& parts, port::Files& files,
+std::vector<StreamId> follow_copied_files(const AgentOptions& options, const SourceTree& tree, port::Files& files,
                                           std::vector<GenerationRecord>& records);
 
 }  // namespace ph::agent

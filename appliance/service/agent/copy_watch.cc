@@ -5,6 +5,7 @@
 
 #include "port/read_range.h"
 #include "service/agent/archive_index.h"
+#include "service/agent/source_options.h"
 #include "service/agent/source_reader.h"
 
 namespace ph::agent {
@@ -43,8 +44,9 @@ std::vector<LogName> CopyWatch::logs_of(const std::string& directory, const std:
       if (original != source.original) logs.push_back({directory, original});
       break;
     }
-    for (const Generation* const g : parts_.table->logs_named(original, kLogsMax))
-      if (LogName log = log_of(*g); log != logs.front() && parts_.tails(*g)) logs.push_back(std::move(log));
+    for (const Generation* const g : parts_.table.logs_named(original, kLogsMax))
+      if (LogName log = log_of(*g); log != logs.front() && is_tailed(parts_.options, *g))
+        logs.push_back(std::move(log));
   }
   return logs;
 }
@@ -71,14 +73,14 @@ CopyWatch::Live CopyWatch::live_original(const std::vector<LogName>& logs, const
                                          const port::FileStat& stat) {
   std::vector<Generation*> candidates;
   for (const LogName& log : logs)
-    parts_.table->each_in_group(group_of(log.directory, log.original), [&](Generation& g) {
+    parts_.table.each_in_group(group_of(log.directory, log.original), [&](Generation& g) {
       if (identity_of(stat) != g.identity && may_be_original(g, log, source)) candidates.push_back(&g);
     });
   Live live;
   for (Generation* g : candidates) {
     auto copied = continues(copy, stat.size, *g);
     if (copied && *copied) return {g, false};
-    auto same = parts_.reader->unchanged(*g);
+    auto same = parts_.reader.unchanged(*g);
     live.changes |= (!copied && is_read_error(copied.error())) || (same ? !*same : is_read_error(same.error()));
   }
   return live;
@@ -90,7 +92,7 @@ Result<Generation*> CopyWatch::truncated_original(const std::vector<LogName>& lo
   Generation* found = nullptr;
   Result<> outcome;
   for (const LogName& log : logs)
-    parts_.table->each_in_group(group_of(log.directory, log.original), [&](Generation& g) {
+    parts_.table.each_in_group(group_of(log.directory, log.original), [&](Generation& g) {
       if (g.cursors.empty() || !g.truncated || g.readable()) return;
       auto copied = continues_ended(copy, size, g);
       if (!copied) outcome = std::unexpected(copied.error());
@@ -108,13 +110,13 @@ bool CopyWatch::unknown_original(const std::string& directory, const SourceName&
   if (!there || !*there || (*there)->kind != port::FileKind::regular) return false;
   const port::FileStat& original = **there;
   if (original.birth_ns == 0 || stat.birth_ns <= original.birth_ns || original.size < stat.size) return false;
-  if (parts_.table->by_inode(original.device, original.inode)) return false;
+  if (parts_.table.by_inode(original.device, original.inode)) return false;
   auto file = parts_.tree.open_file(directory, source.original);
   return file && same_bytes(copy, **file, stat.size).value_or(true);
 }
 
 Result<bool> CopyWatch::continues(port::File& copy, uint64_t size, Generation& live) {
-  PH_ASSIGN(port::File * original, parts_.reader->file(live));
+  PH_ASSIGN(port::File * original, parts_.reader.file(live));
   PH_ASSIGN(port::FileStat stat, original->stat());
   if (stat.size < size) return false;
   return same_bytes(copy, *original, size);
@@ -174,7 +176,7 @@ CopyWatch::Decision CopyWatch::judge(const std::string& directory, const std::st
                                      const port::FileStat& seen) {
   const auto key = std::pair(directory, name);
   Decision out{Verdict::unrelated, nullptr, seen};
-  const CategoryOptions* options = parts_.options_of(source.category);
+  const CategoryOptions* options = category_options(parts_.options, source.category);
   const bool tail = in_tree(directory) || (options ? options->tail : parts_.options.tails());
   const bool certain = source.rotation > 0;
   std::vector<LogName> logs;
@@ -184,7 +186,7 @@ CopyWatch::Decision CopyWatch::judge(const std::string& directory, const std::st
     logs.push_back({directory, source.original});
   if (!certain) logs.erase(logs.begin());
   std::erase_if(logs, [this](const LogName& log) {
-    return parts_.table->group_size(group_of(log.directory, log.original)) > kGroupMax;
+    return parts_.table.group_size(group_of(log.directory, log.original)) > kGroupMax;
   });
   if (logs.empty()) return out;
   auto decided = [&](Verdict verdict, Generation* original) {
@@ -249,7 +251,7 @@ bool CopyWatch::still_copied(Generation& copy, const SourceName& source) {
   if (!file) return false;
   auto stat = (*file)->stat();
   if (!stat || stat->size == 0 || identity_of(*stat) != copy.identity) return false;
-  if (parts_.table->group_size(copy.group) > kGroupMax) return false;
+  if (parts_.table.group_size(copy.group) > kGroupMax) return false;
   const std::vector<LogName> logs{{log_of(copy).directory, source.original}};
   auto truncated = truncated_original(logs, **file, stat->size);
   if (!truncated || *truncated) return true;  // after a read error it is looked at again
@@ -261,14 +263,14 @@ Generation* CopyWatch::holder_of(Generation& truncated) {
   if (truncated.readable() || !truncated.truncated) return nullptr;
   if (std::ranges::none_of(truncated.cursors, [](const auto& c) { return c->lost != nullptr; })) return nullptr;
   std::vector<Generation*> copies;
-  parts_.table->each_in_group(truncated.group, [&](Generation& g) {
+  parts_.table.each_in_group(truncated.group, [&](Generation& g) {
     if (g.copy && g.readable() && g.seen.verified && all_settled(g) && !has_tail(g)) copies.push_back(&g);
   });
   for (Generation* copy : copies) {
-    auto file = parts_.reader->file(*copy);
+    auto file = parts_.reader.file(*copy);
     if (!file) continue;
     auto stat = (*file)->stat();
-    if (stat && parts_.table->can_move(truncated, *stat) &&
+    if (stat && parts_.table.can_move(truncated, *stat) &&
         continues_ended(**file, stat->size, truncated).value_or(false))
       return copy;
   }

@@ -26,9 +26,19 @@
 
 namespace ph::agent {
 
+class SourceReader;
+
 class CopyWatch {
  public:
-  explicit CopyWatch(Parts& parts) : parts_(parts) {}
+  struct Parts {
+    const AgentOptions& options;
+    port::Loop& loop;
+    const SourceTree& tree;
+    GenerationTable& table;
+    SourceReader& reader;
+  };
+
+  explicit CopyWatch(const Parts& parts) : parts_(parts) {}
 
   enum class Verdict : uint8_t {
     unrelated,
@@ -79,7 +89,7 @@ class CopyWatch {
   Duration unchanged_for(const std::pair<std::string, std::string>& key, const port::FileStat& stat);
   void make_room();
 
-  Parts& parts_;
+  const Parts parts_;
   std::map<std::pair<std::string, std::string>, Waiting> waiting_;  // (directory, name)
 };
 

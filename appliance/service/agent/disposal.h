@@ -7,13 +7,14 @@
 #include <utility>
 #include <vector>
 
+#include "service/agent/agent_run.h"
 #include "service/agent/generation_table.h"
 
 namespace ph::agent {
 
 class Disposal {
  public:
-  explicit Disposal(Parts& parts) : parts_(parts) {}
+  Disposal(const AgentRun& run, port::DiskQueue& disk) : run_(run), disk_(disk) {}
 
   /// Runs `job` aside, and then `done` on the loop. The caller limits the number of its jobs.
   void add(port::Task job, port::Task done) {
@@ -23,7 +24,7 @@ class Disposal {
   /// Begins no further job. `done` runs when none is running.
   void stop(port::Task done) {
     stopped_ = true;
-    busy_ ? parts_.disk.run_aside([] {}, std::move(done)) : done();
+    busy_ ? disk_.run_aside([] {}, std::move(done)) : done();
   }
 
  private:
@@ -35,11 +36,11 @@ class Disposal {
     auto batch = std::make_shared<std::vector<Job>>();
     for (; !waiting_.empty() && batch->size() < kBatchJobs; waiting_.pop_front())
       batch->push_back(std::move(waiting_.front()));
-    parts_.disk.run_aside(
+    disk_.run_aside(
         [batch] {
           for (Job& job : *batch) job.first();
         },
-        [this, alive = parts_.alive, batch] {
+        [this, alive = run_.alive, batch] {
           if (!*alive) return;
           for (Job& job : *batch) job.second();
           busy_ = false;
@@ -47,7 +48,8 @@ class Disposal {
         });
   }
 
-  Parts& parts_;
+  const AgentRun& run_;
+  port::DiskQueue& disk_;
   std::deque<Job> waiting_;
   bool busy_ = false;
   bool stopped_ = false;

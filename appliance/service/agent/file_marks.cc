@@ -40,28 +40,28 @@ std::string marks_key(StreamId id) {
   return key;
 }
 
-bool mark_instead_of_sync(Parts& parts, Generation& g, bool delivered) {
+bool mark_instead_of_sync(Ledger& ledger, Generation& g, bool delivered) {
   const Cursor& slowest = **std::ranges::min_element(g.cursors, {}, [](const auto& c) { return c->settled; });
   const bool adds = add_mark(g, slowest.window);
   // A round begins after the syncs of the previous one, so `synced` is on disk. One mark below it is enough.
   while (g.sync.marks.size() > 1 && g.sync.marks[1].end <= g.sync.size) g.sync.marks.erase(g.sync.marks.begin());
   if (slowest.window.length == 0) return false;
   const bool replaces = delivered && g.sync.marks.front().end <= g.sync.size && g.sync.marks.size() < kMarksMax;
-  if (g.sync.marks_stored ? adds : replaces) store_marks(parts, g);
+  if (g.sync.marks_stored ? adds : replaces) store_marks(ledger, g);
   return replaces;
 }
 
-void mark_before_unsynced(Parts& parts, const Cursor& c, uint64_t next) {
+void mark_before_unsynced(Ledger& ledger, const Cursor& c, uint64_t next) {
   Generation& g = *c.generation;
   if (c.read > g.sync.size || next <= g.sync.size || !g.readable()) return;
-  if (add_mark(g, c.read_window) || (!g.sync.marks_stored && !g.sync.marks.empty())) store_marks(parts, g);
+  if (add_mark(g, c.read_window) || (!g.sync.marks_stored && !g.sync.marks.empty())) store_marks(ledger, g);
 }
 
-void mark_without_sync(Parts& parts, Generation& g) {
+void mark_without_sync(Ledger& ledger, Generation& g) {
   CursorFingerprint last = g.tail.copied.window;
   for (const auto& c : g.cursors)
     if (c->read_window.end > last.end) last = c->read_window;
-  if (add_mark(g, last)) store_marks(parts, g);
+  if (add_mark(g, last)) store_marks(ledger, g);
 }
 
 std::string encode_marks(const Generation& g) {
@@ -74,18 +74,19 @@ std::string encode_marks(const Generation& g) {
   return value;
 }
 
-void store_marks(Parts& parts, Generation& g) {
-  parts.ledger->put(marks_key(g.id), encode_marks(g));
+void store_marks(Ledger& ledger, Generation& g) {
+  ledger.put(marks_key(g.id), encode_marks(g));
   g.sync.marks_stored = true;
 }
 
-Result<std::optional<uint64_t>> recover_marks(Parts& parts, Generation& g, uint64_t size) {
-  PH_ASSIGN(const auto value, parts.store.get(marks_key(g.id)));
+Result<std::optional<uint64_t>> recover_marks(const AgentRun& run, port::KeyedStore& store, SourceReader& reader,
+                                              Generation& g, uint64_t size) {
+  PH_ASSIGN(const auto value, store.get(marks_key(g.id)));
   if (value) g.sync.marks = decode_marks(*value);
   if (value && !value->starts_with(kMarksVersion)) stored::skipping("agent_marks", marks_key(g.id));
   g.sync.marks_stored = value.has_value();
-  if (g.boot == parts.boot || g.boot == 0 || parts.boot == 0) return std::nullopt;
-  PH_ASSIGN(port::File* const file, parts.reader->file(g));
+  if (g.boot == run.boot || g.boot == 0 || run.boot == 0) return std::nullopt;
+  PH_ASSIGN(port::File* const file, reader.file(g));
   PH_ASSIGN(const bool same, SourceReader::windows_match(g, *file, size));
   const auto inside = [size](const auto& c) { return c->settled <= size; };
   if (same && g.tail.copied.end() <= size && std::ranges::all_of(g.cursors, inside)) return std::nullopt;

@@ -1,5 +1,7 @@
 #include "service/agent/file_reports.h"
 
+#include "service/agent/source_options.h"
+
 #include <algorithm>
 #include <utility>
 
@@ -33,23 +35,23 @@ bool FileReports::add(List& list, std::string path, std::string_view reason) con
 }
 
 void FileReports::stays(const std::string& directory, const std::string& name, std::string_view reason) {
-  std::string path = parts_.path(directory, name);
+  std::string path = source_path(options_, directory, name);
   log_once("source_file_stays", path, reason);
   add(staying_, std::move(path), reason);
 }
 
 void FileReports::unreadable(const std::string& directory, const std::string& name, const Error& error) {
   stays(directory, name, error.to_string());
-  add(unreadable_, parts_.path(directory, name), error.detail);
+  add(unreadable_, source_path(options_, directory, name), error.detail);
 }
 
 void FileReports::refuse(const std::string& directory, const std::string& name, std::string_view reason) {
   stays(directory, name, reason);
-  if (refused_.size() < kRefusedMax) refused_.try_emplace(parts_.path(directory, name), reason);
+  if (refused_.size() < kRefusedMax) refused_.try_emplace(source_path(options_, directory, name), reason);
 }
 
 void FileReports::skip(const std::string& directory, const std::string& name, std::string_view reason) {
-  const std::string path = parts_.path(directory, name);
+  const std::string path = source_path(options_, directory, name);
   if (add(skipped_, path, reason)) log_once("source_file_skipped", path, reason);
 }
 

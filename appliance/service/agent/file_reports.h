@@ -13,7 +13,7 @@ namespace ph::agent {
 
 class FileReports {
  public:
-  explicit FileReports(Parts& parts) : parts_(parts) {}
+  explicit FileReports(const AgentOptions& options) : options_(options) {}
 
   void begin_scan();
   void end_scan() { scanning_ = false; }
@@ -41,7 +41,7 @@ class FileReports {
   };
   bool add(List& list, std::string path, std::string_view reason) const;
 
-  Parts& parts_;
+  const AgentOptions& options_;
   List staying_;
   List unreadable_;
   List skipped_;

@@ -23,9 +23,9 @@ struct BirthSpan {
 /// The files of a server whose clock is ahead come from the future too, but they are not younger than the last change
 /// of their directory. And after a small step in a long stop, files from before the step lie on both sides of the
 /// present. Their times cannot be told from those after the step, so they keep their order.
-bool was_set_back(Parts& parts, const std::string& directory, const BirthSpan& span) {
+bool was_set_back(const SourceTree& tree, const std::string& directory, const BirthSpan& span) {
   if (span.first_future == INT64_MAX || span.oldest == span.first_future) return false;
-  const auto opened = parts.tree.directory(directory);
+  const auto opened = tree.directory(directory);
   const auto stat = opened ? (*opened)->stat() : std::unexpected(opened.error());
   if (!stat || span.first_future < stat->modified_ns) return false;
   return span.first_future - stat->modified_ns > std::max(stat->modified_ns - span.oldest, kClockStepMinNs);
@@ -33,15 +33,15 @@ bool was_set_back(Parts& parts, const std::string& directory, const BirthSpan& s
 
 }  // namespace
 
-void sort_fresh(Parts& parts, std::vector<FreshFile>& fresh) {
-  const int64_t future = to_unix_ms(parts.loop.wall_now()) * 1'000'000 + kClockStepMinNs;
+void sort_fresh(port::Loop& loop, const SourceTree& tree, std::vector<FreshFile>& fresh) {
+  const int64_t future = to_unix_ms(loop.wall_now()) * 1'000'000 + kClockStepMinNs;
   std::map<std::string, BirthSpan> spans;
   for (const FreshFile& f : fresh) {
     BirthSpan& span = spans[f.directory];
     span.oldest = std::min(span.oldest, begun_ns(f.stat));
     if (begun_ns(f.stat) > future) span.first_future = std::min(span.first_future, begun_ns(f.stat));
   }
-  for (auto& [directory, span] : spans) span.set_back = was_set_back(parts, directory, span);
+  for (auto& [directory, span] : spans) span.set_back = was_set_back(tree, directory, span);
   std::map<std::pair<std::string, std::string>, FreshFile::Birth> born;  // of each original
   for (FreshFile& f : fresh) {
     f.birth = {begun_ns(f.stat) <= future || !spans[f.directory].set_back, begun_ns(f.stat)};

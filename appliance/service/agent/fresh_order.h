@@ -9,6 +9,6 @@ namespace ph::agent {
 
 /// Sorts new files in the probable order of their lines: rotations of one name by their number, oldest first; other
 /// names by time of birth.
-void sort_fresh(Parts& parts, std::vector<FreshFile>& fresh);
+void sort_fresh(port::Loop& loop, const SourceTree& tree, std::vector<FreshFile>& fresh);
 
 }  // namespace ph::agent

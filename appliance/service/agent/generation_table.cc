@@ -5,13 +5,13 @@
 
 #include "base/counted.h"
 #include "base/log.h"
-#include "base/mask.h"
 #include "service/agent/agent_source.h"
 #include "service/agent/conversions.h"
 #include "service/agent/file_marks.h"
 #include "service/agent/ledger.h"
 #include "service/agent/lost_files.h"
 #include "service/agent/retirement.h"
+#include "service/agent/source_options.h"
 #include "service/agent/tail_copier.h"
 
 namespace ph::agent {
@@ -27,11 +27,11 @@ std::pair<std::string_view, std::string_view> name_and_group(std::string_view gr
 }
 
 /// Returns the generation that has the name of a rotation's log; null if there is none, or the file is no rotation.
-Generation* current_file_of(Parts& parts, const Generation& rotation) {
+Generation* current_file_of(const SourceTree& tree, GenerationTable& table, const Generation& rotation) {
   const LogName log = log_of(rotation);
   if (rotation.in_hidden() || rotation.name == log.original) return nullptr;
-  const auto stat = parts.tree.stat(log.directory, log.original).value_or(std::nullopt);
-  Generation* const g = stat ? parts.table->by_inode(stat->device, stat->inode) : nullptr;
+  const auto stat = tree.stat(log.directory, log.original).value_or(std::nullopt);
+  Generation* const g = stat ? table.by_inode(stat->device, stat->inode) : nullptr;
   return g && g != &rotation && g->group == rotation.group && g->identity == identity_of(*stat) ? g : nullptr;
 }
 
@@ -62,30 +62,11 @@ void detach_from(auto& by_inode, const Generation& g) {
 
 }  // namespace
 
-std::string Parts::path(std::string_view directory, std::string_view name) const {
-  std::string out(in_tree(directory) ? directory : options.dir);
-  for (std::string_view part : {in_tree(directory) ? std::string_view() : directory, name})
-    if (!part.empty()) out.append("/").append(part);
-  return out;
-}
-
-void Parts::post(port::Task task) {
-  loop.post([guard = alive, work = std::move(task)]() mutable {
-    if (*guard) work();
-  });
-}
-
-const CategoryOptions* Parts::options_of(std::string_view category) const {
-  for (const CategoryOptions& o : options.compiled)
-    if (std::ranges::any_of(o.masks, [&](const std::string& mask) { return mask_matches(mask, category); })) return &o;
-  return nullptr;
-}
-
 Generation& GenerationTable::add(std::unique_ptr<Generation> g) {
   Generation& ref = *g;
   ref.retirement.first_seen = parts_.loop.now();
   ref.arrivals.written_at = parts_.loop.wall_now();
-  ref.settings.options = parts_.options_of(ref.category);
+  ref.settings.options = category_options(parts_.options, ref.category);
   ref.open.big = is_big(ref.name);
   const auto [group, is_new] = groups_.try_emplace(ref.group);
   if (is_new) group_names_.insert(name_and_group(group->first));
@@ -157,7 +138,7 @@ Generation& GenerationTable::load(GenerationRecord record, std::map<std::string,
   }
   if (!ref.cursors.empty() || ref.tail.copied.exists()) succeed(ref, cursors);
   if (!ref.readable()) load_ended(ref);
-  parts_.copier->watch(ref);
+  parts_.copier.watch(ref);
   for (auto& c : ref.cursors) {
     c->source->add_stream(*c);
     if (has_data(*c)) c->source->ready(*c);
@@ -176,7 +157,7 @@ void GenerationTable::identify(const std::vector<GenerationRecord>& records) {
 }
 
 void GenerationTable::load_ended(Generation& g) {
-  if (g.truncated && parts_.tails(g)) g.retirement.kept_until = parts_.loop.now() + kCopyAwaited;
+  if (g.truncated && is_tailed(parts_.options, g)) g.retirement.kept_until = parts_.loop.now() + kCopyAwaited;
   release_former(g);
   for (auto& c : g.cursors) {
     if (!c->record.known && !c->end && g.tail.copied.exists())  // a new target gets the lines that still exist
@@ -194,7 +175,7 @@ void GenerationTable::succeed(Generation& g, const std::map<std::string, CursorR
   const auto by_settled = [](const auto& a, const auto& b) { return a.second.settled < b.second.settled; };
   bool succeeded = false;
   for (auto& c : g.cursors) {
-    if (c->record.known || !parts_.last_run.targets_known) continue;
+    if (c->record.known || !parts_.run.last.targets_known) continue;
     succeeded = true;
     CursorRecord last = std::ranges::min_element(lost, by_settled)->second;
     rewind_to_awaited(last, options_of(parts_.options, *c->source), g);
@@ -206,7 +187,7 @@ void GenerationTable::succeed(Generation& g, const std::map<std::string, CursorR
     // If an upstream was only renamed, its receivers recognise their events by the stream.
     if (lost.size() == 1) c->stream = last.stream;
     c->in_oversize.reset();
-    parts_.ledger->touch(*c);
+    parts_.ledger.touch(*c);
   }
   // Spare copies are given up with their target.
   const auto has_far_ack = [](const RouteOptions& r) {
@@ -216,7 +197,7 @@ void GenerationTable::succeed(Generation& g, const std::map<std::string, CursorR
       g.settings.route ? has_far_ack(*g.settings.route) : std::ranges::any_of(parts_.options.routes, has_far_ack);
   for (const auto& [target, record] : lost) {
     if (succeeded)
-      parts_.ledger->remove(cursor_key(g.id, target));
+      parts_.ledger.remove(cursor_key(g.id, target));
     else
       g.former.push_back({target, awaited ? delivery_of(record).first_needed() : record.settled});
   }
@@ -226,7 +207,7 @@ void GenerationTable::keep_for_former(Generation& g) {
   std::erase_if(g.former, [&](FormerTarget& f) {
     if (f.waiting > 0) return false;
     if (f.settled >= g.size) {
-      parts_.ledger->remove(cursor_key(g.id, f.name));
+      parts_.ledger.remove(cursor_key(g.id, f.name));
       return true;
     }
     f.waiting = g.size - f.settled;
@@ -239,14 +220,15 @@ void GenerationTable::keep_for_former(Generation& g) {
 
 void GenerationTable::release_former(Generation& g) {
   if (std::ranges::any_of(g.former, [&g](const FormerTarget& f) { return f.settled < g.tail.copied.end(); }) &&
-      !parts_.copy_files->deleted(g))
+      !parts_.copy_files.deleted(g))
     return keep_for_former(g);
   for (const FormerTarget& f : std::exchange(g.former, {})) {
-    parts_.ledger->remove(cursor_key(g.id, f.name));
+    parts_.ledger.remove(cursor_key(g.id, f.name));
     const uint64_t dropped = std::max(g.size, f.settled) - f.settled;
     parts_.stats.dropped_bytes += dropped;
     if (f.waiting > 0) orphaned_bytes_lost_ += dropped;
-    log_warn("lines_dropped_with_target", {{"target", f.name}, {"path", parts_.path(g)}, {"bytes", dropped}});
+    log_warn("lines_dropped_with_target",
+             {{"target", f.name}, {"path", source_path(parts_.options, g)}, {"bytes", dropped}});
     auto kept = kept_for_.find(f.name);
     if (f.waiting == 0 || kept == kept_for_.end()) continue;
     kept->second.bytes -= f.waiting;
@@ -267,14 +249,15 @@ void GenerationTable::add_alarms(std::vector<AgentAlarm>& to) const {
 }
 
 Generation& GenerationTable::create(Place place, const port::FileStat& stat, uint64_t start) {
-  const std::string path = parts_.options.begins_at ? parts_.path(place.directory, place.name) : std::string();
+  const std::string path =
+      parts_.options.begins_at ? source_path(parts_.options, place.directory, place.name) : std::string();
   Generation& g = add_new(std::move(place), stat);
   if (parts_.options.begins_at) start = std::min(parts_.options.begins_at(path, stat), stat.size);
   if (parts_.options.begins_at || (start > 0 && start <= stat.size))
     for (auto& c : g.cursors) continue_at(*c, start, 0);
   grown(g, stat.size);
-  if (g.size > start && parts_.ledger->arrivals().is_older_than_agent(g)) parts_.conversions->date_by_file(g);
-  parts_.retirement->consider(g);
+  if (g.size > start && parts_.ledger.arrivals().is_older_than_agent(g)) parts_.conversions.date_by_file(g);
+  parts_.retirement.consider(g);
   return g;
 }
 
@@ -282,7 +265,7 @@ void GenerationTable::continue_at(Cursor& c, uint64_t position, uint64_t recover
   PH_ASSERT(c.handed.empty(), "only a cursor that has sent nothing can skip lines");
   c.settled = c.read = c.far = c.streams.far_own = position;
   c.in_oversize.reset();
-  parts_.ledger->touch(c);
+  parts_.ledger.touch(c);
   if (recovered == 0) return;
   c.source->recovered(c, recovered);
   parts_.stats.dropped_bytes -= std::min(recovered, parts_.stats.dropped_bytes);
@@ -308,7 +291,7 @@ Generation& GenerationTable::create_copy(Place place, const port::FileStat& stat
   g.copy = true;
   g.arrivals.times = original.arrivals.times;
   g.arrivals.times.truncate(stat.size);
-  parts_.ledger->arrivals().touch(g);
+  parts_.ledger.arrivals().touch(g);
   std::vector<uint64_t> again(g.cursors.size());  // bytes in flight when the process ended
   for (size_t i = 0; i < g.cursors.size(); ++i) {
     Cursor& c = *g.cursors[i];
@@ -323,39 +306,39 @@ Generation& GenerationTable::create_copy(Place place, const port::FileStat& stat
       c.settled = c.read = c.far = c.streams.far_own = begin;
     }
     c.in_oversize.reset();
-    parts_.ledger->touch(c);
+    parts_.ledger.touch(c);
   }
-  if (auto learned = parts_.reader->learn(g); !learned)
-    log_warn("copy_not_read", {{"path", parts_.path(g)}, {"error", learned.error().to_string()}});
+  if (auto learned = parts_.reader.learn(g); !learned)
+    log_warn("copy_not_read", {{"path", source_path(parts_.options, g)}, {"error", learned.error().to_string()}});
   for (size_t i = 0; i < g.cursors.size(); ++i)
-    if (auto lines = parts_.reader->lines(g, g.cursors[i]->read, again[i]); lines && *lines > 0)
+    if (auto lines = parts_.reader.lines(g, g.cursors[i]->read, again[i]); lines && *lines > 0)
       g.cursors[i]->source->count({.maybe_duplicate = *lines}, nullptr);
   g.size = g.proven = stat.size;
   // The next start would move a truncated original to this copy, which has delivered the lines behind it by then.
   if (original.truncated && stat.size >= original.proven) {
     original.truncated = false;
-    parts_.lost_files->past().forget(log_of(original), original.id);
-    parts_.ledger->touch(original);
+    parts_.lost_files.past().forget(log_of(original), original.id);
+    parts_.ledger.touch(original);
   }
   wake(g);
-  parts_.retirement->consider(g);
+  parts_.retirement.consider(g);
   return g;
 }
 
 bool GenerationTable::can_move(const Generation& g, const port::FileStat& copy) const {
-  const bool same_boot = g.boot == parts_.boot || g.boot == 0 || parts_.boot == 0;
+  const bool same_boot = g.boot == parts_.run.boot || g.boot == 0 || parts_.run.boot == 0;
   if (g.readable() || !g.truncated || g.retirement.removing || g.retirement.forgetting || !same_boot) return false;
   return std::ranges::all_of(g.cursors, [&](const auto& c) {
     // While the agent runs, receivers may have the information that the stream has ended.
-    return c->end && handed_out(*c) <= copy.size && (!c->lost || !parts_.running);
+    return c->end && handed_out(*c) <= copy.size && (!c->lost || !parts_.run.running);
   });
 }
 
 void GenerationTable::move_to_copy(Generation& g, Place place, const port::FileStat& stat) {
-  parts_.lost_files->past().forget(log_of(g), g.id);
+  parts_.lost_files.past().forget(log_of(g), g.id);
   g.state = GenerationState::live;
   g.identity = identity_of(stat);
-  g.boot = parts_.boot;
+  g.boot = parts_.run.boot;
   g.directory = std::move(place.directory);
   g.name = std::move(place.name);
   g.open.big = is_big(g.name);
@@ -377,23 +360,23 @@ void GenerationTable::move_to_copy(Generation& g, Place place, const port::FileS
       c->in_oversize.reset();
     }
     c->end.reset();
-    parts_.ledger->touch(*c);
+    parts_.ledger.touch(*c);
   }
   g.size = g.proven = stat.size;
-  parts_.ledger->ids().shorten(g, std::max(stat.size, g.tail.copied.end()));
+  parts_.ledger.ids().shorten(g, std::max(stat.size, g.tail.copied.end()));
   attach(g);
-  parts_.ledger->touch(g);
+  parts_.ledger.touch(g);
   // Held open while there is something to read: such files are often compressed and deleted next.
-  if (has_tail(g)) (void)parts_.reader->file(g);
+  if (has_tail(g)) (void)parts_.reader.file(g);
   wake(g);
-  parts_.retirement->consider(g);
+  parts_.retirement.consider(g);
 }
 
 void GenerationTable::move_to_successor(Generation& g, const std::string& directory, const std::string& name,
                                         const port::FileStat& stat) {
   PH_ASSERT(g.readable(), "the end of a generation may have been reported");
   detach_from(by_inode_, g);
-  parts_.reader->close(g);
+  parts_.reader.close(g);
   g.state = GenerationState::live;
   g.identity = identity_of(stat);
   g.directory = directory;
@@ -401,7 +384,7 @@ void GenerationTable::move_to_successor(Generation& g, const std::string& direct
   g.final_size.reset();
   g.sync.size = 0;
   attach(g);
-  parts_.ledger->touch(g);
+  parts_.ledger.touch(g);
 }
 
 void GenerationTable::move_to_nameless(Generation& g, const port::FileStat& stat) {
@@ -423,7 +406,7 @@ Generation& GenerationTable::add_new(Place place, const port::FileStat& stat) {
   do g->id = parts_.loop.random().stream_id();
   while (generations_.contains(g->id));
   g->identity = identity_of(stat);
-  g->boot = parts_.boot;
+  g->boot = parts_.run.boot;
   g->order = place.order != 0 ? place.order : next_order_++;
   g->retirement.overdue = place.order != 0;
   g->group = std::move(place.group);
@@ -436,21 +419,21 @@ Generation& GenerationTable::add_new(Place place, const port::FileStat& stat) {
   if (g->in_hidden()) g->state = GenerationState::retiring;
   Generation& ref = add(std::move(g));
   set_owner(ref, stat.owner);
-  parts_.conversions->begin(ref);
-  parts_.lost_files->note_begin(ref);
+  parts_.conversions.begin(ref);
+  parts_.lost_files.note_begin(ref);
   for (auto& c : ref.cursors) {
     c->source->add_stream(*c);
-    parts_.ledger->touch(*c);  // also before it moves: the records list the targets of the route
+    parts_.ledger.touch(*c);  // also before it moves: the records list the targets of the route
   }
-  if (!ref.cursors.empty()) parts_.ledger->touch(ref);
+  if (!ref.cursors.empty()) parts_.ledger.touch(ref);
   // A rotation can be found after the file that its program writes now, as after two `copytruncate` during a stop.
-  if (Generation* const younger = current_file_of(parts_, ref)) {
+  if (Generation* const younger = current_file_of(parts_.tree, *this, ref)) {
     for (auto& c : younger->cursors) c->source->groups().remove(*c);
     OrderingGroup& group = groups_.at(ref.group);
     group.erase({younger->order, younger->id.value});
     younger->order = next_order_++;
     group.emplace(std::pair(younger->order, younger->id.value), younger);
-    if (!younger->cursors.empty()) parts_.ledger->touch(*younger);
+    if (!younger->cursors.empty()) parts_.ledger.touch(*younger);
     for (auto& c : younger->cursors)
       if (has_data(*c)) c->source->ready(*c);
   }
@@ -479,10 +462,10 @@ void GenerationTable::end(Generation& g) {
   if (g.state == GenerationState::ended) return;
   const bool read_to_end = g.open.pinned;
   detach_from(by_inode_, g);
-  parts_.reader->close(g);
+  parts_.reader.close(g);
   g.state = GenerationState::ended;
   release_former(g);
-  if (g.truncated && parts_.tails(g)) g.retirement.kept_until = parts_.loop.now() + kCopyAwaited;
+  if (g.truncated && is_tailed(parts_.options, g)) g.retirement.kept_until = parts_.loop.now() + kCopyAwaited;
   for (auto& c : g.cursors) {
     // Of a file that holds something else now, the size seen last may be the other content's.
     const uint64_t own = g.truncated ? g.proven : g.size;
@@ -495,11 +478,11 @@ void GenerationTable::end(Generation& g) {
     parts_.stats.dropped_bytes += unread;
     c->source->ended(*c, unread);
     if (has_data(*c)) c->source->ready(*c);
-    parts_.ledger->touch(*c);
+    parts_.ledger.touch(*c);
   }
-  parts_.lost_files->note_end(g, read_to_end);
-  if (!g.cursors.empty() || g.record.stored) parts_.ledger->touch(g);
-  parts_.retirement->consider(g);
+  parts_.lost_files.note_end(g, read_to_end);
+  if (!g.cursors.empty() || g.record.stored) parts_.ledger.touch(g);
+  parts_.retirement.consider(g);
 }
 
 void GenerationTable::end_without_copy(Generation& g, uint64_t copy_end) {
@@ -516,9 +499,9 @@ void GenerationTable::end_without_copy(Generation& g, uint64_t copy_end) {
     c->dropped += unread;
     parts_.stats.dropped_bytes += unread;
     c->source->ended(*c, unread);
-    parts_.ledger->touch(*c);
+    parts_.ledger.touch(*c);
   }
-  parts_.retirement->consider(g);
+  parts_.retirement.consider(g);
 }
 
 void GenerationTable::abandon(Cursor& c, uint64_t handed, uint64_t size) {
@@ -527,13 +510,13 @@ void GenerationTable::abandon(Cursor& c, uint64_t handed, uint64_t size) {
   c.lost = std::make_unique<Loss>(Loss{.first = copied, .handed = handed, .found = {}});
   // After a crash, the store may not have the last positions that were returned. Nothing beyond the reservation
   // was ever sent.
-  c.end = parts_.last_run.stopped_cleanly ? handed : std::max(handed, std::min(size, c.reservation.durable));
+  c.end = parts_.run.last.stopped_cleanly ? handed : std::max(handed, std::min(size, c.reservation.durable));
   c.read = c.settled;
   if (copied == c.settled && (c.receivers.empty() || c.settled == *c.end)) {  // there is nothing to ask for
     c.settled = c.read = *c.end;
     c.source->count_lost(c);
   }
-  parts_.ledger->touch(c);
+  parts_.ledger.touch(c);
 }
 
 Result<> GenerationTable::renew_all(Generation& g, uint64_t size, uint64_t intact) {
@@ -541,10 +524,10 @@ Result<> GenerationTable::renew_all(Generation& g, uint64_t size, uint64_t intac
   for (const auto& c : g.cursors) {
     const uint64_t from = std::min(c->settled, intact);
     const uint64_t until = std::min(std::max(c->settled, c->receivers.empty() ? 0 : c->reservation.durable), size);
-    PH_ASSIGN(uint64_t lines, parts_.reader->lines(g, from, std::max(from, until)));
+    PH_ASSIGN(uint64_t lines, parts_.reader.lines(g, from, std::max(from, until)));
     again.push_back(lines);
   }
-  g.boot = parts_.boot;
+  g.boot = parts_.run.boot;
   g.size = g.proven = size;
   g.arrivals.times.truncate(intact);
   for (size_t i = 0; i < g.cursors.size(); ++i) {
@@ -552,10 +535,11 @@ Result<> GenerationTable::renew_all(Generation& g, uint64_t size, uint64_t intac
     c.settled = c.read = std::min(c.settled, intact);
     c.source->count({.maybe_duplicate = again[i]}, nullptr);
     c.source->renew_cursor(c);
-    parts_.ledger->ids().shorten(g, c.settled);
+    parts_.ledger.ids().shorten(g, c.settled);
   }
-  if (std::erase_if(g.sync.marks, [intact](const auto& mark) { return mark.end > intact; }) > 0) store_marks(parts_, g);
-  parts_.ledger->touch(g);
+  if (std::erase_if(g.sync.marks, [intact](const auto& mark) { return mark.end > intact; }) > 0)
+    store_marks(parts_.ledger, g);
+  parts_.ledger.touch(g);
   return {};
 }
 
@@ -579,10 +563,10 @@ void GenerationTable::erase(StreamId id) {
   Generation& g = *it->second;
   if (g.seen.owner && --files_of_[*g.seen.owner] == 0) files_of_.erase(*g.seen.owner);
   detach_from(by_inode_, g);
-  parts_.reader->close(g);
-  parts_.retirement->forget(g);
-  parts_.copy_files->release(g.id, g.tail.copied, UINT64_MAX);
-  parts_.ledger->drop(g);
+  parts_.reader.close(g);
+  parts_.retirement.forget(g);
+  parts_.copy_files.release(g.id, g.tail.copied, UINT64_MAX);
+  parts_.ledger.drop(g);
   for (auto& c : g.cursors) c->source->remove_stream(*c);
   auto group = groups_.find(g.group);
   group->second.erase({g.order, g.id.value});
@@ -614,12 +598,12 @@ void GenerationTable::grown(Generation& g, uint64_t size) {
   g.size = size;
   if (g.prefix.length() == 0) g.proven = size;  // the whole content belongs to the new generation
   wake(g);
-  parts_.retirement->consider(g);
+  parts_.retirement.consider(g);
 }
 
 void GenerationTable::wake(Generation& g) {
   woken_.insert(g.id);
-  if (g.seen.verified && !g.seen.unreadable) parts_.ledger->arrivals().note(g);
+  if (g.seen.verified && !g.seen.unreadable) parts_.ledger.arrivals().note(g);
   for (auto& c : g.cursors)
     if (has_data(*c)) c->source->ready(*c);
 }

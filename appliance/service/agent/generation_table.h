@@ -1,5 +1,4 @@
-// GenerationTable: all generations, found by id or by inode, and the functions that begin and end them. Parts has the
-// objects that the files of this room share; the agent creates them once.
+// GenerationTable: all generations, found by id or by inode, and the functions that begin and end them.
 #pragma once
 
 #include <algorithm>
@@ -13,72 +12,22 @@
 #include <vector>
 
 #include "service/agent/agent.h"
+#include "service/agent/agent_run.h"
 #include "service/agent/generation.h"
 #include "service/agent/source_tree.h"
 
 namespace ph::agent {
 
-class Backlogs;
 class Conversions;
-class Disposal;
-class GenerationTable;
 class Ledger;
 class LostFiles;
 class Retirement;
-class Scanner;
 class SourceReader;
 class TailCopier;
 class TailCopyFiles;
 
-struct LastRun {
-  bool targets_known = false;  // each of its cursors has a record
-  bool stopped_cleanly = false;
-  bool examined = false;                // its generations were compared with the source files
-  std::set<StreamId> of_other_parts{};  // its generations that other agents load; only until the start
-};
-
-struct Parts {
-  AgentOptions options;
-  port::Loop& loop;
-  port::DiskQueue& disk;
-  SourceTree tree;
-  port::KeyedStore& store;
-  port::DeadLetters& dead_letters;
-  NodeId node;
-  uint64_t boot = 0;  // hash of options.run.boot_id; 0: unknown
-  LastRun last_run{};
-  bool running = false;  // start() is through and stop() was not called
-  AgentStats stats{};
-  TailStats tail_stats{};
-  std::vector<std::vector<AgentSource*>> sources_of_route{};
-  std::shared_ptr<bool> alive = std::make_shared<bool>(true);  // posted tasks outlive us at shutdown
-
-  GenerationTable* table = nullptr;
-  Ledger* ledger = nullptr;
-  Retirement* retirement = nullptr;
-  Scanner* scanner = nullptr;
-  SourceReader* reader = nullptr;
-  Conversions* conversions = nullptr;
-  TailCopier* copier = nullptr;
-  TailCopyFiles* copy_files = nullptr;
-  Disposal* disposal = nullptr;
-  LostFiles* lost_files = nullptr;
-  Backlogs* backlogs = nullptr;
-
-  /// The entry of a category; null: none matches.
-  const CategoryOptions* options_of(std::string_view category) const;
-  bool tails(const Generation& g) const {
-    return in_tree(g.directory) || (g.settings.options ? g.settings.options->tail : options.tails());
-  }
-  /// Absolute path of an entry.
-  std::string path(std::string_view directory, std::string_view name) const;
-  std::string path(const Generation& g) const { return path(g.directory, g.name); }
-  port::DiskQueue& source_disk() const { return options.run.part.source_disk ? *options.run.part.source_disk : disk; }
-  /// Returns the name of a route in the keys of its counters.
-  std::string counted_route(const std::string& route) const { return route + options.run.part.suffix; }
-  /// Runs `task` on the loop unless the agent is gone by then.
-  void post(port::Task task);
-};
+/// The sources of each route, in the order of AgentOptions::routes.
+using SourcesOfRoutes = std::vector<std::vector<AgentSource*>>;
 
 /// Location and category of a file.
 struct Place {
@@ -92,7 +41,23 @@ struct Place {
 
 class GenerationTable {
  public:
-  explicit GenerationTable(Parts& parts) : parts_(parts) {}
+  struct Parts {
+    const AgentOptions& options;
+    const AgentRun& run;
+    port::Loop& loop;
+    const SourceTree& tree;
+    AgentStats& stats;
+    const SourcesOfRoutes& sources_of_route;
+    Ledger& ledger;
+    SourceReader& reader;
+    Conversions& conversions;
+    Retirement& retirement;
+    TailCopyFiles& copy_files;
+    TailCopier& copier;
+    LostFiles& lost_files;
+  };
+
+  explicit GenerationTable(const Parts& parts) : parts_(parts) {}
 
   /// Takes a stored generation in; its cursors begin as stored (by target), new targets at 0. If the route has a new
   /// target instead of one that it lost, the new one begins where the lost one stood.
@@ -200,7 +165,7 @@ class GenerationTable {
   /// process ended. Makes a Loss of the positions that receivers may have.
   void abandon(Cursor& c, uint64_t handed, uint64_t size);
 
-  Parts& parts_;
+  const Parts parts_;
   std::unordered_map<StreamId, std::unique_ptr<Generation>> generations_;
   std::unordered_map<Inode, Generation*, InodeHash> by_inode_;
   std::set<uint64_t> devices_;

@@ -5,6 +5,7 @@
 
 #include "service/agent/agent_source.h"
 #include "service/agent/file_checks.h"
+#include "service/agent/source_options.h"
 
 namespace ph::agent {
 namespace {
@@ -19,17 +20,17 @@ void IdleFiles::sweep() {
       std::ranges::none_of(parts_.options.compiled, &CategoryOptions::tail))
     return;
   std::vector<Generation*> open;
-  parts_.reader->each_open([&](Generation& g) {
+  parts_.reader.each_open([&](Generation& g) {
     if (g.open.tailed) open.push_back(&g);
   });
   for (Generation* const g : open) {
     if (!may_close(*g)) continue;
-    parts_.reader->close(*g);
+    parts_.reader.close(*g);
     renamed(*g);
   }
-  if (closed_.size() > parts_.table->size())
+  if (closed_.size() > parts_.table.size())
     std::erase_if(closed_, [this](const auto& entry) {
-      const Generation* const g = parts_.table->find(entry.second.id);
+      const Generation* const g = parts_.table.find(entry.second.id);
       return !g || std::pair(g->directory, g->name) != entry.first;
     });
   timer_->start(kIdleSweep, [this] { sweep(); });
@@ -41,7 +42,7 @@ bool IdleFiles::may_close(Generation& g) {
   const Instant now = parts_.loop.now();
   if (std::exchange(g.open.idle_size, g.size) != g.size) g.open.idle_since = now;
   if (now - g.open.idle_since < kIdleAfter) return false;
-  refresh(parts_, g);
+  refresh(parts_.tree, parts_.table, parts_.reader, parts_.retirement, g);
   if (g.open.pinned || (!g.cursors.empty() && (!g.seen.verified || !all_acknowledged(g) || has_tail(g)))) return false;
   const bool shared = g.open.file->take_lease() == port::Lease::held;
   g.open.file->release_lease();
@@ -49,7 +50,7 @@ bool IdleFiles::may_close(Generation& g) {
 }
 
 void IdleFiles::renamed(const Generation& g) {
-  if (!g.open.file && parts_.tails(g))
+  if (!g.open.file && is_tailed(parts_.options, g))
     closed_[{g.directory, g.name}] = {g.id};
   else if (const auto replaced = closed_.find({g.directory, g.name}); replaced != closed_.end())
     replaced->second.name_taken = replaced->second.id != g.id;
@@ -58,7 +59,7 @@ void IdleFiles::renamed(const Generation& g) {
 bool IdleFiles::notified(const std::string& directory, const std::string& name, bool written) {
   const auto entry = closed_.empty() ? closed_.end() : closed_.find({directory, name});
   if (entry == closed_.end()) return false;
-  Generation* const g = parts_.table->find(entry->second.id);
+  Generation* const g = parts_.table.find(entry->second.id);
   if (!g || g->open.file || !g->readable() || g->directory != directory || g->name != name) {
     closed_.erase(entry);
     return false;

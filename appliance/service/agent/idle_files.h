@@ -14,9 +14,21 @@
 
 namespace ph::agent {
 
+class Retirement;
+class SourceReader;
+
 class IdleFiles {
  public:
-  explicit IdleFiles(Parts& parts) : parts_(parts), timer_(parts.loop.make_timer()) {}
+  struct Parts {
+    const AgentOptions& options;
+    port::Loop& loop;
+    const SourceTree& tree;
+    GenerationTable& table;
+    SourceReader& reader;
+    Retirement& retirement;
+  };
+
+  explicit IdleFiles(const Parts& parts) : parts_(parts), timer_(parts.loop.make_timer()) {}
 
   void start() { sweep(); }
   void stop() { timer_->cancel(); }
@@ -34,7 +46,7 @@ class IdleFiles {
   void sweep();
   bool may_close(Generation& g);
 
-  Parts& parts_;
+  const Parts parts_;
   std::unique_ptr<port::Timer> timer_;
   std::map<std::pair<std::string, std::string>, Closed> closed_;  // by directory and name
 };

@@ -9,6 +9,7 @@
 #include "service/agent/agent_source.h"
 #include "service/agent/file_marks.h"
 #include "service/agent/reserved_positions.h"
+#include "service/agent/source_options.h"
 
 namespace ph::agent {
 
@@ -42,7 +43,10 @@ void Ledger::list(std::vector<Item*>& to, Item& item) {
   to.push_back(&item);
 }
 
-Ledger::Ledger(Parts& parts, port::Files& files) : parts_(parts), ids_(parts, files), timer_(parts.loop.make_timer()) {}
+Ledger::Ledger(const Parts& parts, port::Files& files)
+    : parts_(parts),
+      ids_({parts.options, parts.run, parts.store, parts.table, *this, parts.reader}, files),
+      timer_(parts.loop.make_timer()) {}
 
 void Ledger::touch(Generation& g) {
   list(generations_, g);
@@ -63,7 +67,7 @@ void Ledger::touch(AgentSource& source) {
 
 void Ledger::touch_loss(const AgentSource& source) {
   if (!source.commits_itself && !losses_apart_.contains(&source)) return;
-  put(loss_key(parts_.counted_route(source.route()), source.target()),
+  put(loss_key(counted_route(parts_.options, source.route()), source.target()),
       encode(CounterRecord{.dropped_bytes = source.counted_.dropped_bytes}));
 }
 
@@ -74,7 +78,7 @@ void Ledger::when_durable(port::Task task) {
     return;
   }
   // Posted, so that further records of this loop iteration are part of the write.
-  parts_.post([this] { flush(); });
+  post_if_alive(parts_.loop, parts_.run, [this] { flush(); });
 }
 
 void Ledger::forget(Generation& g, port::Task done) {
@@ -91,7 +95,7 @@ void Ledger::forget(Generation& g, port::Task done) {
 
 void Ledger::finish(port::Task done) {
   std::string boot;
-  put_fixed<uint64_t>(boot, parts_.boot);
+  put_fixed<uint64_t>(boot, parts_.run.boot);
   extra_.put(std::string(kCleanKey), std::move(boot));
   when_durable(std::move(done));
 }
@@ -166,7 +170,7 @@ void Ledger::build(Flush& f) {
     // Before its first commit such a sink has nothing that this record could take back.
     if (c->source->commits_itself && c->record.known) continue;
     c->record.known = true;
-    reserve_positions(*c, parts_.reader->step_max(*c));
+    reserve_positions(*c, parts_.reader.step_max(*c));
     CursorRecord record = record_of(*c);
     if (held && c->record.settled <= c->settled) {
       record.settled = c->record.settled;
@@ -189,7 +193,7 @@ void Ledger::build(Flush& f) {
     if (s->letters_pending() > 0) {
       kept_sources.push_back(s);
     } else if (!s->commits_itself) {
-      f.batch.put(counter_key(parts_.counted_route(s->route()), s->target()), encode(s->counted_));
+      f.batch.put(counter_key(counted_route(parts_.options, s->route()), s->target()), encode(s->counted_));
       s->counts_.stage(f.batch);
       f.sources.push_back(s);
     }
@@ -215,7 +219,7 @@ void Ledger::flush() {
       [f, &store = parts_.store] {
         if (!f->batch.empty()) f->outcome = store.write(f->batch, true);
       },
-      [this, alive = parts_.alive, f] {
+      [this, alive = parts_.run.alive, f] {
         if (*alive) completed(f);
       });
 }
@@ -226,9 +230,9 @@ void Ledger::completed(std::shared_ptr<Flush> f) {
     ++parts_.stats.store_failures;
     log_error("agent_store_write_failed", {{"error", f->outcome.error().to_string()}});
     for (StreamId id : f->generations)
-      if (Generation* g = parts_.table->find(id)) touch(*g);
+      if (Generation* g = parts_.table.find(id)) touch(*g);
     for (const auto& w : f->cursors)
-      if (Generation* g = parts_.table->find(w.generation))
+      if (Generation* g = parts_.table.find(w.generation))
         for (auto& c : g->cursors)
           if (c->source == w.source) touch(*c);
     for (AgentSource* s : f->sources) touch(*s);
@@ -243,9 +247,9 @@ void Ledger::completed(std::shared_ptr<Flush> f) {
     return;
   }
   for (StreamId id : f->generations)
-    if (Generation* g = parts_.table->find(id)) g->record.stored = true;
+    if (Generation* g = parts_.table.find(id)) g->record.stored = true;
   for (const auto& w : f->cursors) {
-    Generation* g = parts_.table->find(w.generation);
+    Generation* g = parts_.table.find(w.generation);
     if (!g) continue;
     for (auto& c : g->cursors) {
       if (c->source != w.source) continue;

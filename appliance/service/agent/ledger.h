@@ -11,15 +11,29 @@
 #include <string>
 #include <vector>
 
+#include "service/agent/agent_run.h"
 #include "service/agent/arrivals.h"
 #include "service/agent/generation_table.h"
 #include "service/agent/line_ids.h"
 
 namespace ph::agent {
 
+class SourceReader;
+
 class Ledger {
  public:
-  Ledger(Parts& parts, port::Files& files);
+  struct Parts {
+    const AgentOptions& options;
+    const AgentRun& run;
+    port::Loop& loop;
+    port::DiskQueue& disk;
+    port::KeyedStore& store;
+    AgentStats& stats;
+    GenerationTable& table;
+    SourceReader& reader;
+  };
+
+  Ledger(const Parts& parts, port::Files& files);
 
   /// The times of the lines, which have writes of their own.
   Arrivals& arrivals() { return arrivals_; }
@@ -74,8 +88,9 @@ class Ledger {
   void build(Flush& flush);
   void completed(std::shared_ptr<Flush> flush);
 
-  Parts& parts_;
-  Arrivals arrivals_{parts_};
+  const Parts parts_;
+  Arrivals arrivals_{
+      {parts_.options, parts_.run, parts_.loop, parts_.disk, parts_.store, parts_.stats, parts_.table, *this}};
   LineIds ids_;
   std::unique_ptr<port::Timer> timer_;
   std::vector<Generation*> generations_;  // null: dropped

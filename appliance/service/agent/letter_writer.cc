@@ -20,7 +20,7 @@ void LetterWriter::when_written(port::Task task) {
 void LetterWriter::write(std::shared_ptr<port::DeadLetter> letter) {
   auto outcome = std::make_shared<Result<>>();
   parts_.disk.run([letter, outcome, &letters = parts_.dead_letters] { *outcome = letters.append({*letter}); },
-                  [this, alive = parts_.alive, letter, outcome] {
+                  [this, alive = parts_.run.alive, letter, outcome] {
                     if (!*alive) return;
                     if (!*outcome) {
                       ++parts_.stats.dead_letter_failures;

@@ -9,14 +9,23 @@
 
 #include "port/dead_letters.h"
 #include "port/loop.h"
+#include "service/agent/agent_run.h"
 #include "service/agent/generation_table.h"
 
 namespace ph::agent {
 
 class LetterWriter {
  public:
+  struct Parts {
+    const AgentRun& run;
+    port::Loop& loop;
+    port::DiskQueue& disk;
+    port::DeadLetters& dead_letters;
+    AgentStats& stats;
+  };
+
   /// `all_written` runs when the last pending letter is on disk.
-  LetterWriter(Parts& parts, std::function<void()> all_written)
+  LetterWriter(const Parts& parts, std::function<void()> all_written)
       : parts_(parts), all_written_(std::move(all_written)), retry_(parts.loop.make_timer()) {}
 
   void write(port::DeadLetter letter);
@@ -28,7 +37,7 @@ class LetterWriter {
  private:
   void write(std::shared_ptr<port::DeadLetter> letter);
 
-  Parts& parts_;
+  const Parts parts_;
   std::function<void()> all_written_;
   size_t pending_ = 0;
   std::vector<port::Task> waiters_;

@@ -76,7 +76,7 @@ Result<> LineIds::load() {
   if (!enabled()) return {};
   PH_TRY(load_records());
   load_slots();
-  parts_.table->each([this](const Generation& g) {
+  parts_.table.each([this](const Generation& g) {
     const auto [state, is_new] = states_.try_emplace(g.id);
     IdHistory& history = state->second.history;
     if (is_new) history.proof.end = sent_without_history(g);
@@ -89,10 +89,10 @@ Result<> LineIds::load() {
 Result<> LineIds::load_records() {
   return parts_.store.scan(kIdsPrefix, [this](ByteView key, ByteView value) {
     const StreamId id{key.size() == kIdsPrefix.size() + 8 ? load_key(key.data() + kIdsPrefix.size()) : 0};
-    if (parts_.last_run.of_other_parts.contains(id)) return true;
+    if (parts_.run.last.of_other_parts.contains(id)) return true;
     auto history = value.starts_with(kIdsVersion) ? peer::unpack<IdHistory>(value.substr(1)) : std::nullopt;
-    if (!parts_.table->find(id)) {
-      parts_.ledger->remove(std::string(key));
+    if (!parts_.table.find(id)) {
+      parts_.ledger.remove(std::string(key));
     } else if (history && history->is_valid()) {
       states_[id].history = std::move(*history);
     } else {
@@ -111,7 +111,7 @@ void LineIds::load_slots() {
     const size_t read = (*file)->read_at(offset, page.data(), page.size()).value_or(0);
     for (size_t at = 0; at + kSlotBytes <= read; at += kSlotBytes) {
       const auto slot = decode_slot(ByteView(page).substr(at, kSlotBytes));
-      if (!slot || !parts_.table->find(slot->generation)) continue;
+      if (!slot || !parts_.table.find(slot->generation)) continue;
       IdHistory& history = states_[slot->generation].history;
       if (slot->proof.end <= history.proof.end) continue;
       history.begin(slot->run);
@@ -131,7 +131,7 @@ void LineIds::start() {
 
 void LineIds::stop() {
   size_t covered = 0;
-  parts_.table->each([&](Generation& g) {
+  parts_.table.each([&](Generation& g) {
     if (g.seen.verified && g.readable() && has_tail(g) && covered++ < kCoveredAtStopMax) cover(g, g.size);
   });
   for (const auto& [id, state] : states_)
@@ -139,14 +139,14 @@ void LineIds::stop() {
 }
 
 void LineIds::store(StreamId id, const IdHistory& history) {
-  parts_.ledger->put(ids_key(id), kIdsVersion + peer::pack(history));
+  parts_.ledger.put(ids_key(id), kIdsVersion + peer::pack(history));
 }
 
 void LineIds::forget(const Generation& g) {
   const auto state = states_.extract(g.id);
   if (state.empty()) return;
   if (state.mapped().slot) free_slots_.push_back(*state.mapped().slot);
-  parts_.ledger->remove(ids_key(g.id));
+  parts_.ledger.remove(ids_key(g.id));
 }
 
 // --- the content
@@ -159,7 +159,7 @@ Result<bool> LineIds::verify(Generation& g, uint64_t size) {
     shorten(g, std::max(size, g.tail.copied.end()));
     return true;
   }
-  PH_ASSIGN(port::File* const file, parts_.reader->file(g));
+  PH_ASSIGN(port::File* const file, parts_.reader.file(g));
   PH_ASSIGN(const CursorFingerprint found, fingerprint_at(*file, proof.end, proof.length));
   return found == proof;
 }
@@ -178,7 +178,7 @@ void LineIds::cover(Generation& g, uint64_t size) {
   if (!enabled() || g.cursors.empty() || g.in_archive()) return;
   if (const auto state = states_.find(g.id); size <= (state == states_.end() ? 0 : state->second.history.proof.end))
     return;
-  const auto file = parts_.reader->file(g);
+  const auto file = parts_.reader.file(g);
   const size_t length = std::min<uint64_t>(size, kWindowMax);
   const auto proof = file ? fingerprint_at(**file, size, length) : std::unexpected(file.error());
   if (proof && proof->length == length) extend(g, *proof);
@@ -193,7 +193,7 @@ void LineIds::extend(const Generation& g, const CursorFingerprint& proof) {
     state.slot = free_slots_.empty() ? slots_used_++ : free_slots_.back();
     if (!free_slots_.empty()) free_slots_.pop_back();
   }
-  if (!parts_.running) return;  // the file still has the slots of the previous run, or stop() follows
+  if (!parts_.run.running) return;  // the file still has the slots of the previous run, or stop() follows
   if (!slots_) start();
   const std::string slot = encode_slot({g.id, state.history.at(proof.end), proof});
   if (slots_ && slots_->write_at(uint64_t{*state.slot} * kSlotBytes, slot)) return;
@@ -206,7 +206,8 @@ void LineIds::extend(const Generation& g, const CursorFingerprint& proof) {
 
 StreamId LineIds::stream_at(const Cursor& c, uint64_t position) const {
   const auto state = states_.find(c.generation->id);
-  return state == states_.end() ? c.stream : id_stream(parts_.node, c.stream, state->second.history.at(position).epoch);
+  return state == states_.end() ? c.stream
+                                : id_stream(parts_.run.node, c.stream, state->second.history.at(position).epoch);
 }
 
 uint64_t LineIds::next_change(const Generation& g, uint64_t position) const {

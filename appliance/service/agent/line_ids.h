@@ -16,13 +16,26 @@
 
 #include "core/agent/id_history.h"
 #include "port/event_source.h"
+#include "service/agent/agent_run.h"
 #include "service/agent/generation_table.h"
 
 namespace ph::agent {
 
+class Ledger;
+class SourceReader;
+
 class LineIds {
  public:
-  LineIds(Parts& parts, port::Files& files) : parts_(parts), files_(files) {}
+  struct Parts {
+    const AgentOptions& options;
+    const AgentRun& run;
+    port::KeyedStore& store;
+    GenerationTable& table;
+    Ledger& ledger;
+    SourceReader& reader;
+  };
+
+  LineIds(const Parts& parts, port::Files& files) : parts_(parts), files_(files) {}
 
   /// Call it after the generations are loaded, and before the first scan. Errors: of the store.
   Result<> load();
@@ -58,7 +71,7 @@ class LineIds {
   void extend(const Generation& g, const CursorFingerprint& proof);
   void store(StreamId id, const IdHistory& history);
 
-  Parts& parts_;
+  const Parts parts_;
   port::Files& files_;
   std::unordered_map<StreamId, State> states_;
   std::unique_ptr<port::File> slots_;  // null before start(), and while the file cannot be opened

@@ -81,8 +81,8 @@ Result<> LostFiles::load(Selection selection) {
   if (changed && changed->size() == sizeof(int64_t)) changed_ns_ = load_fixed<int64_t>(changed->data());
   const HeldFiles held = parts_.options.tail.held ? *parts_.options.tail.held : HeldFiles();
   std::vector<Generation*> tailed;
-  parts_.table->each([&](Generation& g) {
-    if (g.readable() && parts_.tails(g) && !g.cursors.empty()) tailed.push_back(&g);
+  parts_.table.each([&](Generation& g) {
+    if (g.readable() && is_tailed(parts_.options, g) && !g.cursors.empty()) tailed.push_back(&g);
   });
   std::ranges::sort(tailed, {}, &Generation::order);
   for (Generation* g : tailed) {
@@ -110,7 +110,7 @@ Result<> LostFiles::load(Selection selection) {
 bool LostFiles::in_place(Generation& g) {
   const auto stat = parts_.tree.stat(g.directory, g.name).value_or(std::nullopt);
   return stat && identity_of(*stat) == g.identity && g.prefix.length() > 0 &&
-         parts_.reader->inspect(g, *stat, false).value_or(Verdict::same) != Verdict::replaced;
+         parts_.reader.inspect(g, *stat, false).value_or(Verdict::same) != Verdict::replaced;
 }
 
 /// Suppose that the clock is set back. The known archives then lie in its future, and the next start would send them
@@ -119,30 +119,31 @@ int64_t LostFiles::store_time() {
   std::string time;
   const int64_t now = std::max(in_file_time(parts_.loop.wall_now()), newest_archive_ns_);
   put_fixed<int64_t>(time, now);
-  parts_.ledger->put(std::string(kTailedKey) + parts_.options.run.part.suffix, std::move(time));
+  parts_.ledger.put(std::string(kTailedKey) + parts_.options.run.part.suffix, std::move(time));
   return now;
 }
 
 void LostFiles::note_begin(const Generation& g) {
-  if (!parts_.tails(g)) return;
+  if (!is_tailed(parts_.options, g)) return;
   store_time();
   if (!written_before({.modified_ns = g.seen.modified_ns}, changed_ns_) && g.seen.modified_ns < started_ns_)
     outrun_.note_unseen(g);
 }
 
 void LostFiles::note_end(const Generation& g, bool read_to_end) {
-  if (!parts_.tails(g)) return;
+  if (!is_tailed(parts_.options, g)) return;
   awaited_.erase(g.id);
   outrun_.note_end(g);
   past_.add(g, read_to_end, parts_.loop.now(), store_time());
   if (g.tail.written_unseen)
-    report(parts_.path(g), "it was written to and deleted before the agent could open it again after an idle time");
+    report(source_path(parts_.options, g),
+           "it was written to and deleted before the agent could open it again after an idle time");
 }
 
 void LostFiles::hand_over() {
   if (!parts_.options.tail.held) return;
-  parts_.table->each([this](const Generation& g) {
-    if (g.open.pinned && parts_.tails(g) && g.tail.copied.end() < g.size)
+  parts_.table.each([this](const Generation& g) {
+    if (g.open.pinned && is_tailed(parts_.options, g) && g.tail.copied.end() < g.size)
       (*parts_.options.tail.held)[g.id] = g.open.file;
   });
 }
@@ -161,18 +162,18 @@ std::shared_ptr<UnpackedFile> LostFiles::open(const Archive& archive) {
 }
 
 uint64_t LostFiles::bytes_max() const {
-  return parts_.running ? kArchiveBytesRunning : kArchiveBytesAtStart;
+  return parts_.run.running ? kArchiveBytesRunning : kArchiveBytesAtStart;
 }
 
 bool LostFiles::resume(Generation& g, bool is_gone) {
   if (ArchivePlaceholders::is_placeholder(g)) return follow_placeholder(g);
-  return !g.open.pinned && parts_.reader->can_pin(g) && resume_in_any(g, is_gone);
+  return !g.open.pinned && parts_.reader.can_pin(g) && resume_in_any(g, is_gone);
 }
 
 /// An open deleted file would take the space that its rotation was meant to free. Its archive is on the disk anyway.
 bool LostFiles::keep_as_spare(Generation& g) {
   PH_ASSERT(g.open.pinned, "the generation is draining");
-  if (!parts_.reader->can_pin_spare(g)) return false;
+  if (!parts_.reader.can_pin_spare(g)) return false;
   if (!g.in_archive()) return resume_in_any(g, false);
   return static_cast<UnpackedFile&>(*g.open.file).packed().stat().value_or(port::FileStat{}).links > 0;
 }
@@ -180,7 +181,7 @@ bool LostFiles::keep_as_spare(Generation& g) {
 /// Rotations of one log may begin with the same banner, and a short file has nothing else. So archives that another
 /// generation has are left out, and those made since the last run come first.
 bool LostFiles::resume_in_any(Generation& g, bool is_gone) {
-  if (!parts_.tails(g) || g.cursors.empty() || g.prefix.length() == 0) return false;
+  if (!is_tailed(parts_.options, g) || g.cursors.empty() || g.prefix.length() == 0) return false;
   const auto resumes_in = [&](const std::string& directory) {
     std::vector<Archive> archives = index_.of(log_of(g), directory, true);
     std::ranges::stable_partition(archives, [&](const Archive& archive) {
@@ -226,7 +227,7 @@ bool LostFiles::resume_in(Generation& g, const Archive& archive, bool is_gone) {
   if (!g.in_archive() || was_awaited || stat.size != g.size) report_rest(archive, *end, *file);
   const auto reaches = [&stat](const auto& c) { return c->read <= stat.size; };
   if (stat.size == 0 || stat.size < g.tail.copied.end() || !std::ranges::all_of(g.cursors, reaches)) return false;
-  log_info("compressed_rotation_resumed", {{"path", parts_.path(archive.directory, archive.name)}});
+  log_info("compressed_rotation_resumed", {{"path", source_path(parts_.options, archive.directory, archive.name)}});
   ++parts_.tail_stats.archives;
   index_.learn(archive, log_of(g));
   note_examined(archive, true);
@@ -242,11 +243,11 @@ void LostFiles::adopt(Generation& g, std::shared_ptr<port::File> file, const por
   g.tail.written_unseen = false;
   awaited_.erase(g.id);
   note_verified(g);
-  parts_.reader->close(g);
-  parts_.table->move_to_nameless(g, stat);
-  parts_.reader->adopt(g, std::move(file));
-  parts_.retirement->drain(g);
-  g.seen.verified ? parts_.table->wake(g) : void(parts_.scanner->verify(g, stat));
+  parts_.reader.close(g);
+  parts_.table.move_to_nameless(g, stat);
+  parts_.reader.adopt(g, std::move(file));
+  parts_.retirement.drain(g);
+  g.seen.verified ? parts_.table.wake(g) : void(parts_.scanner.verify(g, stat));
 }
 
 // --- archives that are still being written
@@ -257,9 +258,9 @@ bool LostFiles::written_within(const Archive& archive, Duration time) const {
 
 /// The generation gives up its inode, which a new log may have by now. Its record keeps the position for a restart.
 void LostFiles::await(Generation& g, const Archive& archive) {
-  parts_.reader->close(g);
-  parts_.table->move_to_nameless(g, {.size = g.proven});
-  parts_.ledger->touch(g);
+  parts_.reader.close(g);
+  parts_.table.move_to_nameless(g, {.size = g.proven});
+  parts_.ledger.touch(g);
   g.seen.unreadable = true;
   awaited_[g.id] = {identity_of(archive.stat), state_of(archive)};
   look_again_soon();
@@ -272,7 +273,7 @@ bool LostFiles::follow_placeholder(const Generation& g) {
   if (*name)
     examine_later(*Archive::named(g.directory, **name));
   else
-    report(parts_.path(g), "a compressed rotation was gone before the agent could read it");
+    report(source_path(parts_.options, g), "a compressed rotation was gone before the agent could read it");
   return name->has_value();
 }
 
@@ -287,11 +288,11 @@ void LostFiles::look_again_soon() {
 
 void LostFiles::look_again() {
   for (const auto& [id, awaited] : std::map(awaited_)) {
-    Generation* const g = parts_.table->find(id);
+    Generation* const g = parts_.table.find(id);
     if (!g)
       awaited_.erase(id);
-    else if (parts_.reader->can_pin(*g) && !resume(*g))
-      parts_.table->end(*g);
+    else if (parts_.reader.can_pin(*g) && !resume(*g))
+      parts_.table.end(*g);
   }
   noticed_.merge(std::exchange(unfinished_, {}));
   examine_noticed();
@@ -319,7 +320,7 @@ void LostFiles::noticed(const std::string& directory, const std::string& name, c
   if (stat.birth_ns >= newest_archive_ns_) {
     newest_archive_ns_ = stat.birth_ns + 1;
     if (stat.birth_ns >= in_file_time(now)) {
-      if (!parts_.running) started_ns_ = newest_archive_ns_;
+      if (!parts_.run.running) started_ns_ = newest_archive_ns_;
       store_time();
     }
   }
@@ -408,7 +409,7 @@ bool LostFiles::settle(const Archive& archive) {
     note_examined(archive, overlap.ended && continue_truncated(*overlap.ended, archive, file));
     return true;
   }
-  if (overlap.undecided || !parts_.table->admits(archive.stat.owner)) return false;
+  if (overlap.undecided || !parts_.table.admits(archive.stat.owner)) return false;
   const auto end = file->measure(bytes_max());
   if (!end) return false;
   const uint64_t size = file->stat()->size, start = std::max(overlap.bytes, read_before_cut(archive, *file));
@@ -431,7 +432,7 @@ bool LostFiles::settle(const Archive& archive) {
   note_examined(archive, false);
   if (size <= start) return true;
   Generation& g = begin_unseen(std::move(*place), archive, *file, start);
-  if (!parts_.reader->can_pin(g)) return true;  // a scan resumes it later
+  if (!parts_.reader.can_pin(g)) return true;  // a scan resumes it later
   ++parts_.tail_stats.archives;
   note_examined(archive, true);
   adopt(g, file, *file->stat());
@@ -452,22 +453,22 @@ LostFiles::Overlap LostFiles::overlap_of(const Archive& archive, const LogName& 
   std::vector<Generation*> present;
   std::vector<const KnownContent*> past;
   for (const LogName& log : logs) {
-    parts_.table->each_in_group(group_of(log.directory, log.original), [&](Generation& g) {
+    parts_.table.each_in_group(group_of(log.directory, log.original), [&](Generation& g) {
       if (!g.readable() || g.in_archive() || log_of(g) != log) return;
-      if (g.open.file && g.seen.verified && g.prefix.length() == 0) (void)parts_.reader->learn(g);
-      if (KnownContent::of(g).begins(file.prefix()) && (named.contains(log) || !leads_to(parts_, g)))
+      if (g.open.file && g.seen.verified && g.prefix.length() == 0) (void)parts_.reader.learn(g);
+      if (KnownContent::of(g).begins(file.prefix()) && (named.contains(log) || !leads_to(parts_.tree, g)))
         present.push_back(&g);
     });
     for (const KnownContent* const known : past_.of(log, SIZE_MAX))
       if (known->begins(file.prefix())) past.push_back(known);
   }
   if (present.empty() && past.empty()) return {};
-  const auto end = file.measure(parts_.running ? kComparedBytesRunning : kArchiveBytesAtStart);
+  const auto end = file.measure(parts_.run.running ? kComparedBytesRunning : kArchiveBytesAtStart);
   if (!end) return {.undecided = true};
   const uint64_t size = file.stat()->size;
   Overlap out;
   for (Generation* const g : present) {
-    const auto own = parts_.reader->file(*g);
+    const auto own = parts_.reader.file(*g);
     if (own && same_before(**own, file, size)) return {.whole = true};
     const KnownContent known = KnownContent::of(*g);
     const bool has_its_bytes = own && known.begins(port::read_range(**own, 0, kPrefixMax).value_or("")) &&
@@ -479,7 +480,7 @@ LostFiles::Overlap LostFiles::overlap_of(const Archive& archive, const LogName& 
     if (!known->windows_fit(file, size)) continue;
     outrun_.note_found(owner, known->id);
     if (size == known->size || (size < known->size && (known->truncated || *end != ArchiveEnd::whole)))
-      return {.whole = true, .ended = parts_.table->find(known->id)};
+      return {.whole = true, .ended = parts_.table.find(known->id)};
     if (size < known->size || known->read_to_end) continue;
     const auto slowest = std::ranges::min_element(known->targets, {}, [](const auto& t) { return t.window.end; });
     out.bytes = std::max(out.bytes, slowest->window.end);
@@ -490,17 +491,17 @@ LostFiles::Overlap LostFiles::overlap_of(const Archive& archive, const LogName& 
 /// The copy of a small log can be compressed before the agent has seen it, and is still a spare copy of its lines.
 bool LostFiles::continue_truncated(Generation& g, const Archive& archive, const std::shared_ptr<UnpackedFile>& file) {
   const port::FileStat stat = *file->stat();
-  if (!may_resend(g) || awaits_far(g) || !parts_.table->can_move(g, stat) || !parts_.reader->can_pin_spare(g))
+  if (!may_resend(g) || awaits_far(g) || !parts_.table.can_move(g, stat) || !parts_.reader.can_pin_spare(g))
     return false;
-  parts_.table->move_to_copy(g, {archive.directory, archive.plain_name, g.group, g.category, {}}, stat);
+  parts_.table.move_to_copy(g, {archive.directory, archive.plain_name, g.group, g.category, {}}, stat);
   adopt(g, file, stat);
   return true;
 }
 
 Generation& LostFiles::begin_unseen(Place place, const Archive& archive, UnpackedFile& file, uint64_t start) {
-  Generation& g = parts_.table->create(std::move(place), *file.stat(), start);
+  Generation& g = parts_.table.create(std::move(place), *file.stat(), start);
   g.prefix = Prefix::of(file.prefix());
-  log_info("compressed_rotation_begun", {{"path", parts_.path(g.directory, archive.name)}});
+  log_info("compressed_rotation_begun", {{"path", source_path(parts_.options, g.directory, archive.name)}});
   return g;
 }
 
@@ -511,7 +512,7 @@ void LostFiles::report_rest(const Archive& archive, UnpackedFile::End end, Unpac
   const uint64_t size = file.stat()->size;
   if (cuts_.size() >= kExaminedMax) cuts_.clear();
   if (end == ArchiveEnd::damaged) cuts_[{archive.stat.device, archive.stat.inode}] = window_at(file, size);
-  report(parts_.path(archive.directory, archive.name),
+  report(source_path(parts_.options, archive.directory, archive.name),
          fmt::format("only the first {} bytes of its content can be read, because it is {}", size,
                      end == ArchiveEnd::damaged ? "cut or damaged" : "too large"));
 }
@@ -521,12 +522,12 @@ void LostFiles::report_rest(const Archive& archive, UnpackedFile::End end, Unpac
 void LostFiles::report_unreadable(const Archive& archive, const LogName& owner) {
   const auto displaced = displaced_.find(owner);
   if (displaced == displaced_.end() || !made_before(archive.stat, started_ns_)) return;
-  const Generation* const g = parts_.table->find(displaced->second);
-  if (!parts_.running || (g && g->readable() && !g->in_archive() && leads_to(parts_, *g)) ||
+  const Generation* const g = parts_.table.find(displaced->second);
+  if (!parts_.run.running || (g && g->readable() && !g->in_archive() && leads_to(parts_.tree, *g)) ||
       parts_.tree.stat(archive.directory, archive.plain_name).value_or(std::nullopt))
     return;
   note_examined(archive, false);
-  report(parts_.path(archive.directory, archive.name),
+  report(source_path(parts_.options, archive.directory, archive.name),
          archive.how ? "it was made while the agent was stopped, and cannot be read"
                      : "it was made while the agent was stopped, and only gzip and zstd can be read");
 }

@@ -15,17 +15,42 @@
 #include <utility>
 #include <vector>
 
+#include "service/agent/agent_run.h"
 #include "service/agent/archive_index.h"
 #include "service/agent/archive_placeholders.h"
 #include "service/agent/outrun_logs.h"
 #include "service/agent/past_files.h"
+#include "service/agent/source_options.h"
 #include "service/agent/unpacked_file.h"
 
 namespace ph::agent {
 
+class GenerationTable;
+class Ledger;
+class Retirement;
+class Scanner;
+class SourceReader;
+
 class LostFiles {
  public:
-  explicit LostFiles(Parts& parts) : parts_(parts), index_(parts), timer_(parts.loop.make_timer()) {}
+  struct Parts {
+    const AgentOptions& options;
+    const AgentRun& run;
+    port::Loop& loop;
+    port::KeyedStore& store;
+    const SourceTree& tree;
+    TailStats& tail_stats;
+    GenerationTable& table;
+    Ledger& ledger;
+    SourceReader& reader;
+    Retirement& retirement;
+    Scanner& scanner;
+  };
+
+  explicit LostFiles(const Parts& parts)
+      : parts_(parts),
+        index_({parts.options, parts.run, parts.loop, parts.tree, parts.table}),
+        timer_(parts.loop.make_timer()) {}
 
   /// The decisions of the scanner.
   struct Selection {
@@ -44,7 +69,7 @@ class LostFiles {
   bool keep_as_spare(Generation& g);
   /// Returns true if an archive may have the content of the generation.
   bool has_archives(const Generation& g) {
-    return parts_.tails(g) && !index_.of(log_of(g), g.directory, false).empty();
+    return is_tailed(parts_.options, g) && !index_.of(log_of(g), g.directory, false).empty();
   }
   /// Reports a file that the scan skips. If it is a new archive of a tailed file, a generation begins for it unless its
   /// content is known: a stopped, busy or frozen agent can miss the whole life of a file.
@@ -103,14 +128,14 @@ class LostFiles {
   void report_unreadable(const Archive& archive, const LogName& owner);
   void report(const std::string& path, std::string text);
 
-  Parts& parts_;
+  const Parts parts_;
   Selection selection_;
   ArchiveIndex index_;
-  ArchivePlaceholders placeholders_{parts_};
+  ArchivePlaceholders placeholders_{parts_.tree, parts_.table};
   PastFiles past_;
   OutrunLogs outrun_{
-      parts_, past_, [this](const LogName& log) {
-        report(parts_.path(log.directory, log.original),
+      parts_.loop, past_, [this](const LogName& log) {
+        report(source_path(parts_.options, log.directory, log.original),
                "it was rotated while the agent was stopped, and the file that the agent had been reading is gone");
       }};
   std::unique_ptr<port::Timer> timer_;

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "service/agent/agent_source.h"
+#include "service/agent/source_options.h"
 
 namespace ph::agent {
 namespace {
@@ -11,30 +12,32 @@ constexpr Duration kNewlineWait = std::chrono::seconds(2);  // a buffered writer
 
 }  // namespace
 
-MarkedLines::MarkedLines(const Parts& parts, const AgentSource& source)
-    : parts_(parts),
+MarkedLines::MarkedLines(port::Loop& loop, GenerationTable& table, Backlogs& backlogs, const AgentSource& source)
+    : loop_(loop),
+      table_(table),
+      backlogs_(backlogs),
       source_(source),
-      backlogs_(parts.backlogs->youngest(source)),
-      newline_by_(parts.loop.now() + kNewlineWait) {
-  if (backlogs_.empty()) mark_files();
+      youngest_(backlogs.youngest(source)),
+      newline_by_(loop.now() + kNewlineWait) {
+  if (youngest_.empty()) mark_files();
 }
 
 bool MarkedLines::operator()() {
-  if (!backlogs_.empty()) {
-    std::erase_if(backlogs_, [this](const auto& of) { return !parts_.backlogs->holds(of.first, of.second); });
-    if (!backlogs_.empty()) return false;
+  if (!youngest_.empty()) {
+    std::erase_if(youngest_, [this](const auto& of) { return !backlogs_.holds(of.first, of.second); });
+    if (!youngest_.empty()) return false;
     mark_files();
   }
   // It stops at the first file that waits, so that a call is cheap also with 100,000 files.
   for (; !ends_.empty(); ends_.pop_back()) {
-    const Generation* const g = parts_.table->find(ends_.back().first);
+    const Generation* const g = table_.find(ends_.back().first);
     if (g && waits(*g, ends_.back().second)) return false;
   }
   return true;
 }
 
 void MarkedLines::mark_files() {
-  parts_.table->each([this](const Generation& g) {
+  table_.each([this](const Generation& g) {
     uint64_t end = std::max(g.size, g.tail.copied.end());
     for (const auto& c : g.cursors) end = std::max(end, c->end.value_or(c->read));
     if (waits(g, end)) ends_.emplace_back(g.id, end);
@@ -50,11 +53,12 @@ bool MarkedLines::waits(const Generation& g, uint64_t end) const {
   if (c.settled < c.read || has_data(c)) return true;
   // The rest of the file cannot be read now. If it is lost, no wait would help.
   // An event of several lines is read again after its timeout, and a file with a fault at the next scan.
-  return !c.end && (c.again || g.seen.unreadable || !g.seen.verified || parts_.loop.now() < newline_by_);
+  return !c.end && (c.again || g.seen.unreadable || !g.seen.verified || loop_.now() < newline_by_);
 }
 
-MarkedLastLines::MarkedLastLines(const Parts& parts) : parts_(parts), marked_at_(parts.loop.wall_now()) {
-  parts_.table->each([this](const Generation& g) { ends_.emplace(g.id, g.size); });
+MarkedLastLines::MarkedLastLines(const AgentOptions& options, port::Loop& loop, const GenerationTable& table)
+    : options_(options), loop_(loop), table_(table), marked_at_(loop.wall_now()) {
+  table_.each([this](const Generation& g) { ends_.emplace(g.id, g.size); });
 }
 
 /// A file that was in a backlog has no noted end.
@@ -65,11 +69,11 @@ uint64_t MarkedLastLines::marked_end(const Generation& g) const {
 
 std::vector<UnfinishedLine> MarkedLastLines::operator()() const {
   std::vector<UnfinishedLine> out;
-  parts_.table->each([&](const Generation& g) {
+  table_.each([&](const Generation& g) {
     const bool noted = ends_.contains(g.id);
     for (const auto& c : g.cursors)
       if (!c->end && c->settled < marked_end(g) && (noted || (c->settled == c->read && !has_data(*c))))
-        out.push_back({parts_.path(g), c->source});
+        out.push_back({source_path(options_, g), c->source});
   });
   return out;
 }

@@ -21,7 +21,7 @@ namespace ph::agent {
 
 class MarkedLines {
  public:
-  MarkedLines(const Parts& parts, const AgentSource& source);
+  MarkedLines(port::Loop& loop, GenerationTable& table, Backlogs& backlogs, const AgentSource& source);
   /// Returns true if the target has settled all of them.
   bool operator()();
 
@@ -29,9 +29,11 @@ class MarkedLines {
   void mark_files();
   bool waits(const Generation& g, uint64_t end) const;
 
-  const Parts& parts_;
+  port::Loop& loop_;
+  GenerationTable& table_;
+  Backlogs& backlogs_;
   const AgentSource& source_;
-  std::map<std::string, Backlogs::Key> backlogs_;    // the youngest file, by directory
+  std::map<std::string, Backlogs::Key> youngest_;    // the youngest file, by directory
   std::vector<std::pair<StreamId, uint64_t>> ends_;  // of the generations that may still wait
   const Instant newline_by_;
 };
@@ -39,13 +41,15 @@ class MarkedLines {
 /// See Agent::mark_last_lines().
 class MarkedLastLines {
  public:
-  explicit MarkedLastLines(const Parts& parts);
+  MarkedLastLines(const AgentOptions& options, port::Loop& loop, const GenerationTable& table);
   std::vector<UnfinishedLine> operator()() const;
 
  private:
   uint64_t marked_end(const Generation& g) const;
 
-  const Parts& parts_;
+  const AgentOptions& options_;
+  port::Loop& loop_;
+  const GenerationTable& table_;
   const WallTime marked_at_;
   std::map<StreamId, uint64_t> ends_;
 };

@@ -18,8 +18,8 @@ namespace ph::agent {
 class OutrunLogs {
  public:
   using Report = std::function<void(const LogName&)>;
-  OutrunLogs(Parts& parts, const PastFiles& past, Report report)
-      : parts_(parts), past_(past), report_(std::move(report)), timer_(parts.loop.make_timer()) {}
+  OutrunLogs(port::Loop& loop, const PastFiles& past, Report report)
+      : loop_(loop), past_(past), report_(std::move(report)), timer_(loop.make_timer()) {}
 
   /// Takes the stored generations, the oldest first. `displaced`: it is the current file, and not in its place.
   void load(const Generation& g, bool displaced);
@@ -37,7 +37,7 @@ class OutrunLogs {
   };
   void judge_soon(const Signs& signs);
 
-  Parts& parts_;
+  port::Loop& loop_;
   const PastFiles& past_;
   Report report_;
   std::unique_ptr<port::Timer> timer_;

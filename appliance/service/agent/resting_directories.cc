@@ -12,7 +12,7 @@ constexpr size_t kCheckedMax = 1024;  // more: the directory is listed
 }  // namespace
 
 std::optional<int64_t> RestingDirectories::modified_ns(const std::string& directory) {
-  const auto opened = parts_.tree.directory(directory);
+  const auto opened = tree_.directory(directory);
   const auto stat = opened ? (*opened)->stat() : std::unexpected(opened.error());
   return stat ? std::optional(stat->modified_ns) : std::nullopt;
 }
@@ -20,14 +20,14 @@ std::optional<int64_t> RestingDirectories::modified_ns(const std::string& direct
 /// Returns null for an entry that a scan has to handle or report.
 const Generation* RestingDirectories::unchanged(const std::string& name,
                                                 const std::optional<port::FileStat>& stat) const {
-  const Generation* const g = stat ? parts_.table->by_inode(stat->device, stat->inode) : nullptr;
+  const Generation* const g = stat ? table_.by_inode(stat->device, stat->inode) : nullptr;
   const bool same = g && g->name == name && g->identity == identity_of(*stat) && g->size == stat->size;
   return same && g->seen.verified && !g->seen.unreadable && !g->cursors.empty() ? g : nullptr;
 }
 
 RestingDirectories::Listing RestingDirectories::begin_listing(const std::string& directory) {
   resting_.erase(directory);
-  return {parts_.running && parts_.table->size() >= kWaitingPerScan ? modified_ns(directory) : std::nullopt};
+  return {run_.running && table_.size() >= kWaitingPerScan ? modified_ns(directory) : std::nullopt};
 }
 
 void RestingDirectories::add(Listing& listing, const std::string& name,
@@ -65,7 +65,7 @@ std::optional<std::map<std::string, port::FileStat>> RestingDirectories::instead
   if (!modified || rest.modified_ns.value_or(*modified) != *modified) return std::nullopt;
   std::map<std::string, port::FileStat> files;
   for (const std::string& name : rest.names) {
-    const auto stat = parts_.tree.stat(directory, name).value_or(std::nullopt);
+    const auto stat = tree_.stat(directory, name).value_or(std::nullopt);
     if (!unchanged(name, stat)) return std::nullopt;
     files[name] = *stat;
   }

@@ -11,6 +11,7 @@
 #include <string>
 #include <utility>
 
+#include "service/agent/agent_run.h"
 #include "service/agent/generation_table.h"
 
 namespace ph::agent {
@@ -25,7 +26,8 @@ class RestingDirectories {
     std::set<std::string> others{};
   };
 
-  explicit RestingDirectories(Parts& parts) : parts_(parts) {}
+  RestingDirectories(const AgentRun& run, const SourceTree& tree, GenerationTable& table)
+      : run_(run), tree_(tree), table_(table) {}
 
   Listing begin_listing(const std::string& directory);
   /// `stat`: nullopt if the entry is no regular file.
@@ -46,7 +48,9 @@ class RestingDirectories {
   std::optional<int64_t> modified_ns(const std::string& directory);
   const Generation* unchanged(const std::string& name, const std::optional<port::FileStat>& stat) const;
 
-  Parts& parts_;
+  const AgentRun& run_;
+  const SourceTree& tree_;
+  GenerationTable& table_;
   std::map<std::string, Rest> resting_;
 };
 

@@ -9,6 +9,7 @@
 #include "service/agent/ledger.h"
 #include "service/agent/lost_files.h"
 #include "service/agent/scan.h"
+#include "service/agent/source_options.h"
 #include "service/agent/tail_copier.h"
 #include "service/agent/tail_copy_files.h"
 
@@ -29,7 +30,7 @@ constexpr size_t kGroupWaitingMax =
 
 }  // namespace
 
-Retirement::Retirement(Parts& parts) : parts_(parts), timer_(parts.loop.make_timer()) {}
+Retirement::Retirement(const Parts& parts) : parts_(parts), timer_(parts.loop.make_timer()) {}
 
 void Retirement::start() {
   // Otherwise it is made when it is needed: the place may not even be writable.
@@ -44,12 +45,12 @@ void Retirement::make_hidden_directory() {
   auto outcome = std::make_shared<Result<>>();
   auto opened = parts_.tree.directory("");
   if (!opened) *outcome = std::unexpected(opened.error());
-  parts_.source_disk().run(
+  parts_.source_disk.run(
       [outcome, root = opened ? *opened : nullptr] {
         if (root) *outcome = root->make_private(std::string(kHiddenDirectory));
         if (*outcome) *outcome = root->sync();
       },
-      [this, alive = parts_.alive, outcome] {
+      [this, alive = parts_.run.alive, outcome] {
         if (!*alive) return;
         making_hidden_ = false;
         hidden_durable_ = outcome->has_value();
@@ -72,7 +73,7 @@ void Retirement::note_refusal(const std::string& directory, const Error& why) {
 void Retirement::add_alarms(std::vector<AgentAlarm>& to) const {
   for (const auto& [directory, refusal] : refusals_)
     if (parts_.loop.now() < refusal.until)
-      to.push_back({"files_not_deleted", parts_.path(directory, ""),
+      to.push_back({"files_not_deleted", source_path(parts_.options, directory, ""),
                     "delivered files stay and fill the disk: " + refusal.cause});
 }
 
@@ -100,7 +101,7 @@ void Retirement::unlist_spare(const Generation& g) {
 
 void Retirement::free_spare() {
   PH_ASSERT(!spare_sizes_.empty(), "only spare copies are given up");
-  Generation& g = *parts_.table->find(spare_sizes_.begin()->first.second);
+  Generation& g = *parts_.table.find(spare_sizes_.begin()->first.second);
   unlist_spare(g);
   g.retirement.spare_freed = true;
   ++spare_.spare_freed_files;
@@ -117,7 +118,7 @@ void Retirement::forget(Generation& g) {
 }
 
 void Retirement::arm() {
-  if (!parts_.running || queue_.empty()) return;
+  if (!parts_.run.running || queue_.empty()) return;
   Instant due = queue_.begin()->first.first;
   if (timer_->pending() && armed_ <= due) return;
   armed_ = due;
@@ -127,7 +128,7 @@ void Retirement::arm() {
 void Retirement::run_due() {
   Instant now = parts_.loop.now();
   for (int budget = 1000; budget > 0 && !queue_.empty() && queue_.begin()->first.first <= now; --budget) {
-    Generation* g = parts_.table->find(queue_.begin()->second);
+    Generation* g = parts_.table.find(queue_.begin()->second);
     if (!g) {
       queue_.erase(queue_.begin());
       continue;
@@ -141,7 +142,7 @@ void Retirement::run_due() {
 void Retirement::consider(Generation& g) {
   switch (g.state) {
     case GenerationState::live: {
-      if (g.cursors.empty() || !g.seen.verified || parts_.tails(g)) return;
+      if (g.cursors.empty() || !g.seen.verified || is_tailed(parts_.options, g)) return;
       Instant now = parts_.loop.now();
       Instant due = g.retirement.first_seen +
                     (g.size > 0 ? parts_.options.rotate_age : parts_.options.rotate_age * kEmptyAgeFactor);
@@ -184,7 +185,8 @@ void Retirement::step(Generation& g) {
 }
 
 void Retirement::hold(Generation& g, std::string_view reason, Duration retry) {
-  if (g.retirement.staying != reason) log_info("source_file_kept", {{"path", parts_.path(g)}, {"reason", reason}});
+  if (g.retirement.staying != reason)
+    log_info("source_file_kept", {{"path", source_path(parts_.options, g)}, {"reason", reason}});
   g.retirement.staying = reason;
   if (g.state == GenerationState::live) g.retirement.not_before = parts_.loop.now() + retry;
   schedule(g, retry);
@@ -200,7 +202,7 @@ bool Retirement::too_many_waiting(const Generation& g) {
   auto group = unacknowledged_.find(g.group);
   if (group == unacknowledged_.end()) return false;
   std::erase_if(group->second, [this](StreamId id) {
-    const Generation* other = parts_.table->find(id);
+    const Generation* other = parts_.table.find(id);
     return !other || other->state != GenerationState::retiring || all_acknowledged(*other);
   });
   if (!group->second.empty()) return group->second.size() >= kGroupWaitingMax;
@@ -209,7 +211,7 @@ bool Retirement::too_many_waiting(const Generation& g) {
 }
 
 void Retirement::step_live(Generation& g) {
-  if (g.cursors.empty() || g.in_hidden() || parts_.tails(g)) return;
+  if (g.cursors.empty() || g.in_hidden() || is_tailed(parts_.options, g)) return;
   if (!skip_reason(g.name).empty()) return;  // renamed to a name that the agent does not own: read, never deleted
   if (!hidden_durable_) {
     make_hidden_directory();
@@ -219,7 +221,7 @@ void Retirement::step_live(Generation& g) {
   }
   if (!(g.retirement.overdue && all_acknowledged(g)) && too_many_waiting(g)) {
     // The files of a long backlog take turns, so that their retries together cost no more than those of a short one.
-    const auto turns = static_cast<int>(1 + parts_.table->group_size(g.group) / kRetriedMax);
+    const auto turns = static_cast<int>(1 + parts_.table.group_size(g.group) / kRetriedMax);
     hold(g, "too many rotated files wait for acknowledgement", turns * kBackoffMax);
     g.retirement.overdue = g.retirement.overdue || turns > 1;
     g.retirement.not_before = parts_.loop.now() + kBackoffMax;
@@ -227,17 +229,17 @@ void Retirement::step_live(Generation& g) {
   }
   g.state = GenerationState::retiring;
   if (!all_acknowledged(g)) unacknowledged_[g.group].insert(g.id);
-  parts_.ledger->touch(g);
-  parts_.ledger->when_durable([this, id = g.id] { rename_away(id); });
+  parts_.ledger.touch(g);
+  parts_.ledger.when_durable([this, id = g.id] { rename_away(id); });
 }
 
 void Retirement::rename_away(StreamId id) {
-  Generation* g = parts_.table->find(id);
-  if (!g || g->state != GenerationState::retiring || g->in_hidden() || !parts_.running) return;
+  Generation* g = parts_.table.find(id);
+  if (!g || g->state != GenerationState::retiring || g->in_hidden() || !parts_.run.running) return;
   const std::string name = hidden_name(g->id, g->category);
   auto back = [&](std::string_view reason) {
     g->state = GenerationState::live;
-    parts_.ledger->touch(*g);
+    parts_.ledger.touch(*g);
     hold(*g, reason, kBackoffMax);
   };
   auto from = parts_.tree.directory(g->directory);
@@ -265,7 +267,7 @@ void Retirement::rename_away(StreamId id) {
   g->directory = kHiddenDirectory;
   g->name = std::move(name);
   g->retirement.staying.clear();
-  parts_.ledger->touch(*g);
+  parts_.ledger.touch(*g);
   schedule(*g, std::max<Duration>(parts_.options.delete_grace, std::chrono::seconds(1)));
 }
 
@@ -275,14 +277,14 @@ void Retirement::replaced_by_another(port::Directory& from, const Generation& g,
                                      const std::string& name, const port::FileStat& moved) {
   auto rights = from.stat();
   if (rights && moved.kind == port::FileKind::regular && parts_.tree.distrust(g.directory, *rights, moved).empty())
-    return parts_.scanner->found_hidden(name, moved);
+    return parts_.scanner.found_hidden(name, moved);
   // If its own name is taken, it stays behind a dot, where it is never read.
   if (!hidden.rename_new(name, from, g.name)) (void)hidden.rename_new(name, hidden, "." + name);
 }
 
 bool Retirement::stored_to_end(const Generation& g) {
   return std::all_of(g.cursors.begin(), g.cursors.end(),
-                     [this](const auto& c) { return parts_.ledger->released_at(*c, c->read); });
+                     [this](const auto& c) { return parts_.ledger.released_at(*c, c->read); });
 }
 
 /// Returns true if no other process has the file open and its content is completely acknowledged. The lease is then
@@ -303,9 +305,9 @@ bool Retirement::proven_free(Generation& g, port::File& file) {
   if (stat && stat->size == g.size && file.lease_intact()) return true;
   file.release_lease();
   if (stat && stat->size > g.size)
-    parts_.table->grown(g, stat->size);
+    parts_.table.grown(g, stat->size);
   else if (stat && stat->size < g.size)
-    parts_.scanner->replaced(g, *stat);
+    parts_.scanner.replaced(g, *stat);
   else
     hold_and_back_off(g, "another process has it open");
   return false;
@@ -316,18 +318,18 @@ void Retirement::step_retiring(Generation& g) {
   if (!stored_to_end(g)) return schedule(g, std::max<Duration>(parts_.options.flush * 2, kBackoffMin));
   if (!g.former.empty())
     return hold(g, "lines wait for target " + g.former.front().name + ", which its route no longer has", kNoProofRetry);
-  auto opened = parts_.reader->file(g);
-  if (!opened) return parts_.scanner->lost(g);
+  auto opened = parts_.reader.file(g);
+  if (!opened) return parts_.scanner.lost(g);
   port::File& file = **opened;
   auto stat = file.stat();
   if (!stat) return hold_and_back_off(g, stat.error().to_string());
-  if (stat->size > g.size) return parts_.table->grown(g, stat->size);
+  if (stat->size > g.size) return parts_.table.grown(g, stat->size);
   if (stat->links > 1) return hold(g, "it has another name (a hard link)", kNoProofRetry);
   if (!proven_free(g, file)) return;
   if (has_tail(g)) {
     file.release_lease();
     g.final_size = g.size;
-    parts_.table->wake(g);
+    parts_.table.wake(g);
     return;
   }
   if (!may_resend(g)) return unlink(g, file);
@@ -354,20 +356,20 @@ void Retirement::unlink(Generation& g, port::File& file) {
     return removed(g);
   }
   ++parts_.stats.drained_after_unlink;
-  log_warn("file_opened_during_deletion", {{"path", parts_.path(g)}});
+  log_warn("file_opened_during_deletion", {{"path", source_path(parts_.options, g)}});
   drain(g);
 }
 
 void Retirement::drain(Generation& g) {
-  auto opened = parts_.reader->file(g);
-  if (!opened) return parts_.scanner->lost(g);
+  auto opened = parts_.reader.file(g);
+  if (!opened) return parts_.scanner.lost(g);
   if (g.state == GenerationState::draining) return;
-  parts_.reader->pin(g);
-  if (parts_.tails(g)) parts_.copy_files->budget().hold(g);
+  parts_.reader.pin(g);
+  if (is_tailed(parts_.options, g)) parts_.copy_files.budget().hold(g);
   g.state = GenerationState::draining;
   g.retirement.attempts = 0;
   g.retirement.drained_since = parts_.loop.now();
-  parts_.ledger->touch(g);
+  parts_.ledger.touch(g);
   schedule(g, kDrainPoll);
 }
 
@@ -376,20 +378,20 @@ void Retirement::step_draining(Generation& g) {
   auto again = [&] { schedule(g, Backoff{kDrainPoll, 5s}.delay(++g.retirement.attempts, parts_.loop.random())); };
   auto stat = file.stat();
   if (!stat) return again();
-  if (!g.seen.verified && !parts_.scanner->verify(g, *stat)) return again();
-  if (stat->size < g.size) return parts_.table->end(g);
+  if (!g.seen.verified && !parts_.scanner.verify(g, *stat)) return again();
+  if (stat->size < g.size) return parts_.table.end(g);
   if (std::exchange(g.seen.unreadable, false)) {  // the descriptor is the only way to the bytes: reads are retried
     for (auto& c : g.cursors) c->stalled = 0;
-    parts_.table->wake(g);
+    parts_.table.wake(g);
     return again();
   }
   if (stat->size > g.size) {
     g.retirement.attempts = 0;
-    parts_.table->grown(g, stat->size);
+    parts_.table.grown(g, stat->size);
     return schedule(g, kDrainPoll);
   }
-  const bool copied = parts_.copier->caught_up(g);
-  if (!copied && (!all_settled(g) || (parts_.tails(g) && awaits_far(g)))) return again();
+  const bool copied = parts_.copier.caught_up(g);
+  if (!copied && (!all_settled(g) || (is_tailed(parts_.options, g) && awaits_far(g)))) return again();
   port::Lease lease = file.take_lease();
   bool quiet = lease == port::Lease::unsupported && parts_.loop.now() - g.retirement.drained_since > kNoProofDrain;
   if (lease == port::Lease::held || (lease == port::Lease::unsupported && !quiet)) return again();
@@ -399,17 +401,17 @@ void Retirement::step_draining(Generation& g) {
   if (!whole || !stat || stat->size != g.size) return again();
   if (copied ? g.tail.copied.end() < g.size : has_tail(g)) {
     g.final_size = g.size;
-    parts_.table->wake(g);
+    parts_.table.wake(g);
     return again();
   }
-  if (may_resend(g) && !awaits_far(g) && parts_.lost_files->keep_as_spare(g)) return again();
+  if (may_resend(g) && !awaits_far(g) && parts_.lost_files.keep_as_spare(g)) return again();
   removed(g);
 }
 
 /// Nothing leads to the file any more and everything of it is acknowledged. The removal must survive a power cut before
 /// the records go: a file that came back without them would be sent again from its beginning.
 void Retirement::removed(Generation& g) {
-  parts_.table->end(g);
+  parts_.table.end(g);
   g.retirement.removing = true;
   removed_[g.directory].push_back(g.id);
   if (!syncing_) sync_removals();
@@ -429,17 +431,17 @@ void Retirement::sync_removals() {
   }
   syncing_ = !syncs->empty();
   if (!syncing_) return;
-  parts_.source_disk().run(
+  parts_.source_disk.run(
       [syncs] {
         for (Sync& s : *syncs)
           if (s.directory) s.outcome = s.directory->sync();
       },
-      [this, alive = parts_.alive, syncs] {
+      [this, alive = parts_.run.alive, syncs] {
         if (!*alive) return;
         for (const Sync& s : *syncs) {
           if (!s.outcome) log_error("directory_not_synced", {{"error", s.outcome.error().to_string()}});
           for (const StreamId id : s.files) {
-            Generation* done = parts_.table->find(id);
+            Generation* done = parts_.table.find(id);
             if (!done) continue;
             done->retirement.removing = false;
             // After a failed sync a power cut may bring the file back, which would be sent twice.
@@ -452,26 +454,26 @@ void Retirement::sync_removals() {
 
 void Retirement::step_ended(Generation& g) {
   if (g.retirement.removing || g.retirement.forgetting) return;
-  if (parts_.loop.now() < g.retirement.kept_until && parts_.table->group_size(g.group) <= kGroupKeptMax)
+  if (parts_.loop.now() < g.retirement.kept_until && parts_.table.group_size(g.group) <= kGroupKeptMax)
     return schedule(g, g.retirement.kept_until - parts_.loop.now());
   for (const auto& c : g.cursors) {
     if (c->settled < *c->end || delivery_of(*c).first_needed() < g.tail.copied.end()) return;
-    if (!parts_.ledger->settled_at(*c, *c->end) || !parts_.ledger->released_at(*c, g.tail.copied.end()))
+    if (!parts_.ledger.settled_at(*c, *c->end) || !parts_.ledger.released_at(*c, g.tail.copied.end()))
       return schedule(g, std::max<Duration>(parts_.options.flush * 2, kBackoffMin));
   }
-  parts_.table->release_former(g);
+  parts_.table.release_former(g);
   if (!g.former.empty())
     return hold_and_back_off(g, "lines wait for target " + g.former.front().name + ", which its route no longer has");
   g.retirement.forgetting = true;
-  parts_.ledger->forget(g, [this, id = g.id] {
-    Generation* done = parts_.table->find(id);
+  parts_.ledger.forget(g, [this, id = g.id] {
+    Generation* done = parts_.table.find(id);
     if (!done) return;
     std::vector<std::pair<AgentSource*, StreamId>> closed;
     for (const auto& c : done->cursors) {
       closed.emplace_back(c->source, c->stream);
       for (const Past& p : c->streams.past) closed.emplace_back(c->source, p.record.stream);
     }
-    parts_.table->erase(id);
+    parts_.table.erase(id);
     for (auto& [source, stream] : closed) source->closed(stream);
   });
 }

@@ -23,13 +23,37 @@
 #include <unordered_set>
 #include <vector>
 
+#include "service/agent/agent_run.h"
 #include "service/agent/generation_table.h"
 
 namespace ph::agent {
 
+class Ledger;
+class LostFiles;
+class Scanner;
+class SourceReader;
+class TailCopier;
+class TailCopyFiles;
+
 class Retirement {
  public:
-  explicit Retirement(Parts& parts);
+  struct Parts {
+    const AgentOptions& options;
+    const AgentRun& run;
+    port::Loop& loop;
+    port::DiskQueue& source_disk;
+    const SourceTree& tree;
+    AgentStats& stats;
+    GenerationTable& table;
+    Ledger& ledger;
+    SourceReader& reader;
+    TailCopyFiles& copy_files;
+    TailCopier& copier;
+    LostFiles& lost_files;
+    Scanner& scanner;
+  };
+
+  explicit Retirement(const Parts& parts);
 
   /// Makes the hidden directory. Until it is there, durably, nothing is rotated.
   void start();
@@ -76,7 +100,7 @@ class Retirement {
   void hold_and_back_off(Generation& g, std::string_view reason);
   bool too_many_waiting(const Generation& g);
 
-  Parts& parts_;
+  const Parts parts_;
   std::unique_ptr<port::Timer> timer_;
   Instant armed_{};
   std::map<std::pair<Instant, uint64_t>, StreamId> queue_;  // (due, id)

@@ -17,7 +17,7 @@
 #include "service/agent/lost_files.h"
 #include "service/agent/retirement.h"
 #include "service/agent/share_delays.h"
-#include "service/agent/successors.h"
+#include "service/agent/source_options.h"
 #include "service/agent/tail_copier.h"
 
 namespace ph::agent {
@@ -38,14 +38,13 @@ bool hangs(const auto& outcome) {
 
 /// Returns app.log for a rotation such as app.log.2027-01-02.0, and else an empty name. Earlier releases did not select
 /// such files, so an old one is read only if it continues a known file.
-std::string original_of_numbered(Parts& parts, const std::string& directory, const std::string& name,
-                                 const port::FileStat& stat) {
+std::string original_of_numbered(const Scanner::Parts& parts, Successors& successors, const std::string& directory,
+                                 const std::string& name, const port::FileStat& stat) {
   std::string base = base_name(name);
   if (!name.starts_with(base + ".")) return "";
   const bool has_log =
-      parts.table->group_size(group_of(directory, base)) > 0 || parts.tree.stat(directory, base).value_or(std::nullopt);
-  return (has_log && parts.lost_files->is_new(directory, stat)) || Successors(parts).find(directory, name, stat) ? base
-                                                                                                                 : "";
+      parts.table.group_size(group_of(directory, base)) > 0 || parts.tree.stat(directory, base).value_or(std::nullopt);
+  return (has_log && parts.lost_files.is_new(directory, stat)) || successors.find(directory, name, stat) ? base : "";
 }
 
 /// Returns true if the patterns accept a new file, by its name or the name of the original of a rotation. Known files
@@ -62,14 +61,15 @@ bool wanted(const AgentOptions& o, const std::string& directory, const std::stri
 
 /// Gives a new file its category and shown path. Returns the reason if the patterns do not select it; it is empty if
 /// the file lies in no tree.
-std::expected<void, std::string_view> select_file(Parts& parts, const TreeSelection& trees, FreshFile& f) {
+std::expected<void, std::string_view> select_file(const Scanner::Parts& parts, Successors& successors,
+                                                  const TreeSelection& trees, FreshFile& f) {
   if (!in_tree(f.directory)) {
-    f.shown_path = parts.path(f.directory, f.source.original);
+    f.shown_path = source_path(parts.options, f.directory, f.source.original);
     if (wanted(parts.options, f.directory, f.name, f.source)) return {};
     return std::unexpected("agent.include and agent.exclude");
   }
   auto selected = trees.select(f.directory, f.name, f.source.original, f.stat.owner);
-  if (const std::string base = selected ? "" : original_of_numbered(parts, f.directory, f.name, f.stat);
+  if (const std::string base = selected ? "" : original_of_numbered(parts, successors, f.directory, f.name, f.stat);
       !base.empty()) {
     f.source = {"", base, 1};
     selected = trees.select(f.directory, f.name, base, f.stat.owner);
@@ -86,60 +86,59 @@ struct FileRefusal {
 };
 
 /// Returns the place of a selected file, or the reason why it gets no generation. `around`: its directory.
-std::expected<Place, FileRefusal> admit_file(Parts& parts, CategoryQuota& quota, const FreshFile& f,
+std::expected<Place, FileRefusal> admit_file(const Scanner::Parts& parts, CategoryQuota& quota, const FreshFile& f,
                                              const port::FileStat& around) {
   const auto refused = [](bool alarm, std::string_view reason) { return std::unexpected(FileRefusal{alarm, reason}); };
   if (const auto fault = event::category_fault(f.source.category); !fault.empty()) return refused(true, fault);
   if (const auto reason = parts.tree.distrust(f.directory, around, f.stat); !reason.empty())
     return refused(true, reason);
   if (!parts.options.route_of(f.source.category)) return refused(false, "its category has no route");
-  if (!parts.table->admits(f.stat.owner)) return refused(false, "its user has too many files");
+  if (!parts.table.admits(f.stat.owner)) return refused(false, "its user has too many files");
   const uint32_t owner = f.directory.empty() ? f.stat.owner : around.owner;
   if (f.directory != kHiddenDirectory && !quota.admit(owner, f.source.category, parts.loop.now()))
     return refused(false, "its user has too many categories");
   return Place{f.directory, f.name, group_of(f.directory, f.source.original), f.source.category, f.shown_path, f.order};
 }
 
-bool is_tailed(const Parts& parts, const FreshFile& f) {
-  const CategoryOptions* const options = parts.options_of(f.source.category);
-  return in_tree(f.directory) || (options ? options->tail : parts.options.tails());
+bool will_be_tailed(const AgentOptions& options, const FreshFile& f) {
+  const CategoryOptions* const category = category_options(options, f.source.category);
+  return in_tree(f.directory) || (category ? category->tail : options.tails());
 }
 
 /// Gives a rotation in an `olddir` the order of its log, if that lies above it and has its category. A log
 /// beside it is another program's, as with the 0.log of each pod.
-void join_log(const Parts& parts, const std::vector<LogName>& logs, Place& place) {
+void join_log(GenerationTable& table, const std::vector<LogName>& logs, Place& place) {
   if (!in_tree(place.directory) || logs.size() != 2 || !in_tree(logs[1].directory) ||
       logs[1].original != logs[0].original)
     return;
   if (!place.directory.starts_with(logs[1].directory + "/")) return;
-  for (const Generation* const g : parts.table->logs_named(logs[1].original, logs.size()))
+  for (const Generation* const g : table.logs_named(logs[1].original, logs.size()))
     if (log_of(*g) == logs[1] && g->category == place.category) place.group = g->group;
 }
 
 }  // namespace
 
-Scanner::Scanner(Parts& parts, WatcherFactory make_watcher)
+Scanner::Scanner(const Parts& parts, WatcherFactory make_watcher)
     : parts_(parts),
       make_watcher_(std::move(make_watcher)),
       rescan_timer_(parts.loop.make_timer()),
       poll_timer_(parts.loop.make_timer()),
-      copies_(parts),
+      copies_({parts.options, parts.loop, parts.tree, parts.table, parts.reader}),
       quota_(parts.options.owner_categories_max),
-      trees_(parts),
-      reports_(parts),
-      backlogs_(parts, {.list =
-                            [this](const std::string& directory) {
-                              scan_listed(directory);
-                              create_fresh();
-                            },
-                        .create =
-                            [this](const auto& directory, const auto& name, const auto& stat, uint64_t order) {
-                              Fresh fresh{directory, name, stat, source_of(directory, name),
-                                          parts_.path(directory, name)};
-                              fresh.order = order;
-                              create(fresh);
-                            }}) {
-  parts.backlogs = &backlogs_;
+      trees_(parts.options, parts.tree),
+      reports_(parts.options) {
+  parts.backlogs.set_scan({.list =
+                               [this](const std::string& directory) {
+                                 scan_listed(directory);
+                                 create_fresh();
+                               },
+                           .create =
+                               [this](const auto& directory, const auto& name, const auto& stat, uint64_t order) {
+                                 Fresh fresh{directory, name, stat, source_of(directory, name),
+                                             source_path(parts_.options, directory, name)};
+                                 fresh.order = order;
+                                 create(fresh);
+                               }});
 }
 
 void Scanner::start() {
@@ -153,15 +152,15 @@ void Scanner::start() {
   }
   for (const std::string& directory : directories_) watch(directory);
   rescan(false);  // changes before the watches existed
-  parts_.reader->idle().start();
+  parts_.reader.idle().start();
 }
 
 void Scanner::stop() {
   started_ = false;
-  check_open(parts_);
-  parts_.lost_files->examine_noticed();
+  check_open(parts_.options, parts_.tree, parts_.table, parts_.reader, parts_.retirement);
+  parts_.lost_files.examine_noticed();
   watcher_.reset();
-  parts_.reader->idle().stop();
+  parts_.reader.idle().stop();
   rescan_timer_->cancel();
   poll_timer_->cancel();
 }
@@ -169,7 +168,7 @@ void Scanner::stop() {
 void Scanner::rescan(bool complete) {
   if (complete) {
     resting_.clear();
-    backlogs_.omit_none();
+    parts_.backlogs.omit_none();
   }
   if (auto scanned = scan_all(); !scanned)
     log_error("source_directory_unreadable", {{"error", scanned.error().to_string()}});
@@ -188,7 +187,7 @@ Result<> Scanner::load() {
   const bool first = scan_ == 0;
   if (first) PH_TRY(trees_.load());
   // A known file is read to its end, also if its link is gone.
-  parts_.table->each([this](const Generation& g) {
+  parts_.table.each([this](const Generation& g) {
     if (in_tree(g.directory) && parts_.tree.contains(g.directory)) add_directory(g.directory);
   });
   const auto enters = [this](const std::string& directory) {
@@ -197,7 +196,7 @@ Result<> Scanner::load() {
   const auto admit = [this](const Archive& archive) {
     return admit_unpacked(archive.directory, archive.plain_name, archive.stat);
   };
-  if (first) PH_TRY(parts_.lost_files->load({enters, admit}));
+  if (first) PH_TRY(parts_.lost_files.load({enters, admit}));
   if (first) PH_TRY(starts_.load());
   PH_TRY(scan_all());
   starts_.end_first_scan();
@@ -209,8 +208,8 @@ Result<> Scanner::load() {
     create_fresh();
     find_what_was_in_flight();
   }
-  parts_.table->each([this](Generation& g) {
-    if (g.seen.absences == 0) read_copy_instead(parts_, g);
+  parts_.table.each([this](Generation& g) {
+    if (g.seen.absences == 0) read_copy_instead(parts_.table, g);
   });
   return {};
 }
@@ -239,8 +238,8 @@ Result<> Scanner::scan_all() {
       auto known = resting_.instead_of_listing(directory);
       if (known)
         resting.insert(directory);
-      else if (backlogs_.omits_listing(directory))
-        known = files_in_place(parts_, directory);
+      else if (parts_.backlogs.omits_listing(directory))
+        known = files_in_place(parts_.tree, parts_.table, directory);
       if (!known) continue;
       added_.erase(directory);
       for (const auto& [name, stat] : *known) found_named(directory, name, stat);
@@ -251,7 +250,7 @@ Result<> Scanner::scan_all() {
   if (!scanned) return scanned;
   trees_.end_scan();
   create_fresh();
-  if (!parts_.running) find_what_was_in_flight();
+  if (!parts_.run.running) find_what_was_in_flight();
   check_absent(resting);
   return {};
 }
@@ -275,7 +274,7 @@ void Scanner::scan_listed(const std::string& directory) {
 void Scanner::found_directory(port::Directory& opened, const std::string& directory, const std::string& name) {
   std::string path = name;
   if (in_tree(directory)) {
-    path = parts_.path(directory, name);
+    path = source_path(parts_.options, directory, name);
     if (directories_.contains(path) || !trees_.lists(directory)) return;
     const std::string_view fault =
         directories_.size() < kTreeDirectoriesMax ? trees_.directory_fault(path) : "one of too many directories";
@@ -295,19 +294,19 @@ void Scanner::add_directory(const std::string& directory) {
 
 void Scanner::drop_directory(const std::string& directory) {
   directories_.erase(directory);
-  if (watched_.erase(directory) && watcher_) watcher_->remove(parts_.path(directory, ""));
+  if (watched_.erase(directory) && watcher_) watcher_->remove(source_path(parts_.options, directory, ""));
 }
 
 void Scanner::watch(const std::string& directory) {
   if (watched_.contains(directory)) return;
   const auto opened = parts_.tree.directory(directory);
   if (watcher_ && !hangs(opened)) {  // a watch would wait for the share without a limit
-    auto added = watcher_->add(parts_.path(directory, ""));
+    auto added = watcher_->add(source_path(parts_.options, directory, ""));
     if (added) {
       watched_[directory] = opened ? identity_or_none(**opened) : Identity{};
       return;
     }
-    reports_.log_once("directory_not_watched", parts_.path(directory, ""), added.error().to_string());
+    reports_.log_once("directory_not_watched", source_path(parts_.options, directory, ""), added.error().to_string());
   }
   if (!poll_timer_->pending())
     poll_timer_->start(parts_.options.poll, [this] {
@@ -326,9 +325,9 @@ void Scanner::watch(const std::string& directory) {
 }
 
 Result<> Scanner::scan_directory(const std::string& directory) {
-  if (backlogs_.has(directory)) {
-    backlogs_.take(fresh_, 0, fresh_inodes_, false);
-    backlogs_.begin_listing(directory);
+  if (parts_.backlogs.has(directory)) {
+    parts_.backlogs.take(fresh_, 0, fresh_inodes_, false);
+    parts_.backlogs.begin_listing(directory);
   }
   size_t from = fresh_.size();
   const auto opened = parts_.tree.directory(directory);
@@ -349,13 +348,13 @@ Result<> Scanner::scan_directory(const std::string& directory) {
       found_other(directory, entry.name, entry.kind);
     resting_.add(listing, entry.name, stat);
     if (fresh_.size() <= from + Backlogs::kWindow) return;
-    backlogs_.take(fresh_, from, fresh_inodes_, true);
+    parts_.backlogs.take(fresh_, from, fresh_inodes_, true);
     from = fresh_.size();
   };
   Result<> listed = opened ? port::each_entry(**opened, visit) : std::unexpected(opened.error());
-  backlogs_.take(fresh_, std::min(from, fresh_.size()), fresh_inodes_, true);
+  parts_.backlogs.take(fresh_, std::min(from, fresh_.size()), fresh_inodes_, true);
   const bool removed = !listed && listed.error().code == port::file_errors::not_found;
-  backlogs_.end_listing(directory, removed || (listed && !unlisted_.contains(directory)));
+  parts_.backlogs.end_listing(directory, removed || (listed && !unlisted_.contains(directory)));
   if (listed && !directory.empty()) resting_.end_listing(directory, std::move(listing));
   return listed;
 }
@@ -377,16 +376,16 @@ std::optional<port::FileStat> Scanner::scan_entry(port::Directory& opened, const
 void Scanner::found_named(const std::string& directory, const std::string& name, const port::FileStat& stat) {
   const std::string_view reason = skip_reason(name);
   if (reason.empty()) return found(directory, name, stat);
-  Generation* g = parts_.table->by_inode(stat.device, stat.inode);
+  Generation* g = parts_.table.by_inode(stat.device, stat.inode);
   if (!g || g->identity != identity_of(stat)) {
     if (!in_tree(directory) || trees_.lists(directory)) reports_.skip(directory, name, reason);
-    return parts_.lost_files->noticed(directory, name, stat);
+    return parts_.lost_files.noticed(directory, name, stat);
   }
   const StreamId id = g->id;
   found(directory, name, stat);
   // The agent's own descriptor must not keep such a file alive.
-  g = parts_.table->find(id);
-  if (g && !g->open.pinned && !has_tail(*g)) parts_.reader->close(*g);
+  g = parts_.table.find(id);
+  if (g && !g->open.pinned && !has_tail(*g)) parts_.reader.close(*g);
 }
 
 /// Handles an entry that is neither a file nor a directory. It is never opened.
@@ -423,13 +422,13 @@ void Scanner::on_events(const std::vector<port::Watcher::Event>& events) {
     }
     const std::string& root = parts_.options.dir;
     const std::string directory(path_below(root, e.directory).value_or(e.directory));
-    if (parts_.reader->idle().notified(directory, e.name, e.written)) closed.emplace_back(directory, e.name);
+    if (parts_.reader.idle().notified(directory, e.name, e.written)) closed.emplace_back(directory, e.name);
     if (looked.emplace(directory, e.name).second) look(directory, e.name);
   }
   // No descriptor shows that such a file is gone, and its compressed rotation may not stay until the next scan.
   for (const auto& [directory, name] : closed)
     if (displaced_.contains(directory) && displaced_[directory].contains(name) &&
-        parts_.reader->idle().notified(directory, name, false))
+        parts_.reader.idle().notified(directory, name, false))
       rescan_within(parts_.options.delete_grace);
   check_displaced();
   scan_added();
@@ -448,7 +447,7 @@ void Scanner::look(const std::string& directory, const std::string& name) {
     return;
   }
   auto stat = parts_.tree.stat(directory, name);
-  const Generation* const known = stat && *stat ? parts_.table->by_inode((*stat)->device, (*stat)->inode) : nullptr;
+  const Generation* const known = stat && *stat ? parts_.table.by_inode((*stat)->device, (*stat)->inode) : nullptr;
   if (!known || known->name != name) displaced_[directory].insert(name);
   if (!stat || !*stat) return;
   if ((*stat)->kind == port::FileKind::directory) {
@@ -460,14 +459,15 @@ void Scanner::look(const std::string& directory, const std::string& name) {
 }
 
 void Scanner::found(const std::string& directory, const std::string& name, const port::FileStat& stat) {
-  Generation* g = parts_.table->by_inode(stat.device, stat.inode);
+  Generation* g = parts_.table.by_inode(stat.device, stat.inode);
   if (g && g->identity.birth_ns != 0 && stat.birth_ns != 0 && g->identity.birth_ns != stat.birth_ns) {
     ++parts_.stats.replaced;
-    log_info("inode_reused", {{"path", parts_.path(directory, name)}, {"before", parts_.path(*g)}});
-    if (!parts_.lost_files->resume(*g)) parts_.table->end(*g);
+    log_info("inode_reused",
+             {{"path", source_path(parts_.options, directory, name)}, {"before", source_path(parts_.options, *g)}});
+    if (!parts_.lost_files.resume(*g)) parts_.table.end(*g);
     g = nullptr;
   }
-  if (!g) g = Successors(parts_).follow_device(directory, name, stat);
+  if (!g) g = successors_.follow_device(directory, name, stat);
   if (g) return update(*g, directory, name, stat);
   if (!fresh_inodes_.emplace(stat.device, stat.inode).second) return;
   Fresh fresh{directory, name, stat, {}};
@@ -475,10 +475,10 @@ void Scanner::found(const std::string& directory, const std::string& name, const
     auto category = category_of_hidden(name);
     if (!category) return reports_.stays(directory, name, "not one of the agent's own files");
     fresh.source = {std::string(*category), std::string(*category), 0};
-    fresh.shown_path = parts_.path(*category, "");
+    fresh.shown_path = source_path(parts_.options, *category, "");
   } else {
     fresh.source = source_of(directory, name);
-    if (const auto selected = select_file(parts_, trees_, fresh); !selected) {
+    if (const auto selected = select_file(parts_, successors_, trees_, fresh); !selected) {
       fresh_inodes_.erase({stat.device, stat.inode});
       return selected.error().empty() ? void() : reports_.skip(directory, name, selected.error());
     }
@@ -488,7 +488,7 @@ void Scanner::found(const std::string& directory, const std::string& name, const
 
 SourceName Scanner::source_of(const std::string& directory, const std::string& name) const {
   return source_name(directory, name, [&](std::string_view original) {
-    if (parts_.table->group_size(group_of(directory, original)) > 0) return true;
+    if (parts_.table.group_size(group_of(directory, original)) > 0) return true;
     auto sibling = parts_.tree.stat(directory, std::string(original));
     return sibling && sibling->has_value();
   });
@@ -503,7 +503,7 @@ bool Scanner::is_rotation(const Generation& g) const {
 std::optional<Place> Scanner::admit_unpacked(const std::string& directory, const std::string& name,
                                              const port::FileStat& stat) {
   Fresh fresh{directory, name, stat, source_of(directory, name)};
-  if (!select_file(parts_, trees_, fresh) || !is_tailed(parts_, fresh)) return std::nullopt;
+  if (!select_file(parts_, successors_, trees_, fresh) || !will_be_tailed(parts_.options, fresh)) return std::nullopt;
   const auto opened = parts_.tree.directory(directory);
   const auto around = opened ? (*opened)->stat() : std::unexpected(opened.error());
   if (!around) return std::nullopt;
@@ -514,17 +514,17 @@ std::optional<Place> Scanner::admit_unpacked(const std::string& directory, const
 /// Creates generations for new files in the probable order of their lines.
 void Scanner::create_fresh() {
   for (const auto& [id, stat] : std::exchange(grown_copies_, {})) {
-    Generation* g = parts_.table->find(id);
+    Generation* g = parts_.table.find(id);
     if (g && g->readable() && stat.size > g->size && grows(*g, stat)) grow(*g, stat);
   }
-  backlogs_.take(fresh_, 0, fresh_inodes_, false);
-  if (fresh_.empty()) return backlogs_.refill();
-  sort_fresh(parts_, fresh_);
+  parts_.backlogs.take(fresh_, 0, fresh_inodes_, false);
+  if (fresh_.empty()) return parts_.backlogs.refill();
+  sort_fresh(parts_.loop, parts_.tree, fresh_);
   std::vector<Fresh> fresh;
   fresh.swap(fresh_);
   fresh_inodes_.clear();
   for (Fresh& f : fresh) create(f);
-  backlogs_.refill();
+  parts_.backlogs.refill();
 }
 
 void Scanner::create(Fresh& f) {
@@ -543,31 +543,32 @@ void Scanner::create(Fresh& f) {
   }
   Place& place = *admitted;
   if (f.directory == kHiddenDirectory) {
-    parts_.table->create(std::move(place), f.stat).seen.in_scan = scan_;
+    parts_.table.create(std::move(place), f.stat).seen.in_scan = scan_;
     return;
   }
   auto copy = copies_.judge(f.directory, f.name, f.source, f.stat);
   if (copy.verdict == CopyWatch::Verdict::wait) {
     if (copy.again) rescan_within(kAbsentRescan + kAbsentRescan);
   } else if (copy.verdict == CopyWatch::Verdict::unrelated) {
-    if (is_tailed(parts_, f)) join_log(parts_, copies_.logs_of(f.directory, f.name, f.source), place);
-    Successors successors(parts_);
-    const auto predecessor = is_tailed(parts_, f) ? successors.find(f.directory, f.name, copy.stat) : std::nullopt;
+    if (will_be_tailed(parts_.options, f))
+      join_log(parts_.table, copies_.logs_of(f.directory, f.name, f.source), place);
+    const auto predecessor =
+        will_be_tailed(parts_.options, f) ? successors_.find(f.directory, f.name, copy.stat) : std::nullopt;
     if (predecessor && !predecessor->complete) return rescan_within(kAbsentRescan);
-    Generation& g = predecessor ? successors.take_over(*predecessor, std::move(place), copy.stat)
-                                : parts_.table->create(std::move(place), copy.stat, starts_.take(f));
+    Generation& g = predecessor ? successors_.take_over(*predecessor, std::move(place), copy.stat)
+                                : parts_.table.create(std::move(place), copy.stat, starts_.take(f));
     g.seen.in_scan = scan_;
     learn(g);
     if (predecessor) update(g, f.directory, f.name, copy.stat);
-  } else if (++parts_.stats.copies; parts_.table->can_move(*copy.original, copy.stat)) {
+  } else if (++parts_.stats.copies; parts_.table.can_move(*copy.original, copy.stat)) {
     copy.original->seen.in_scan = scan_;
     copy.original->seen.absences = 0;
-    parts_.table->move_to_copy(*copy.original, std::move(place), copy.stat);
+    parts_.table.move_to_copy(*copy.original, std::move(place), copy.stat);
   } else {
     place.group = copy.original->group;
     place.category = copy.original->category;
     if (!copy.original->settings.shown_path.empty()) place.shown_path = copy.original->settings.shown_path;
-    parts_.table->create_copy(std::move(place), copy.stat, *copy.original).seen.in_scan = scan_;
+    parts_.table.create_copy(std::move(place), copy.stat, *copy.original).seen.in_scan = scan_;
   }
 }
 
@@ -575,19 +576,20 @@ void Scanner::update(Generation& g, const std::string& directory, const std::str
   g.seen.in_scan = scan_;
   g.seen.absences = 0;
   g.tail.written_unseen = false;
-  parts_.table->set_owner(g, stat.owner);
-  if ((g.directory != directory || g.name != name) && (directory == kHiddenDirectory || !leads_to(parts_, g))) {
+  parts_.table.set_owner(g, stat.owner);
+  if ((g.directory != directory || g.name != name) && (directory == kHiddenDirectory || !leads_to(parts_.tree, g))) {
     if (g.seen.verified) ++parts_.stats.renamed;
     g.directory = directory;
     g.name = name;
-    parts_.reader->idle().renamed(g);
+    parts_.reader.idle().renamed(g);
     if (!g.in_hidden()) g.open.big = is_big(name);
     if (g.state != GenerationState::draining)
       g.state = g.in_hidden() ? GenerationState::retiring : GenerationState::live;
-    parts_.ledger->touch(g);
-    parts_.retirement->consider(g);
+    parts_.ledger.touch(g);
+    parts_.retirement.consider(g);
   }
-  if (g.directory != directory || g.name != name) reports_.skip(directory, name, "another name of " + parts_.path(g));
+  if (g.directory != directory || g.name != name)
+    reports_.skip(directory, name, "another name of " + source_path(parts_.options, g));
   if (g.cursors.empty()) {
     g.seen.verified = true;
     g.size = stat.size;
@@ -597,13 +599,13 @@ void Scanner::update(Generation& g, const std::string& directory, const std::str
   if (g.seen.unreadable && !readable_again(g)) return;
   if (stat.size < g.size) return replaced(g, stat);
   if (stat.size == g.size && stat.modified_ns != g.seen.modified_ns && stat.size > 0) {
-    auto same = parts_.reader->unchanged(g);
+    auto same = parts_.reader.unchanged(g);
     if (same && !*same) return replaced(g, stat);
     if (same) g.seen.modified_ns = stat.modified_ns;
   }
   if (stat.size > g.size) {
     // A file that is copied into its place, or over itself, is empty at first.
-    if (g.size == 0 && parts_.tails(g) && !is_rotation(g) && Successors(parts_).find(directory, name, stat))
+    if (g.size == 0 && is_tailed(parts_.options, g) && !is_rotation(g) && successors_.find(directory, name, stat))
       return begin_anew(g, stat);
     if (g.copy || (g.size == 0 && is_rotation(g)))
       grown_copies_.emplace_back(g.id, stat);  // judged when everything beside it was looked at
@@ -615,16 +617,17 @@ void Scanner::update(Generation& g, const std::string& directory, const std::str
   if (!g.seen.unreadable) g.tail.shorter_since.reset();
   if (std::exchange(g.tail.zeros.block_reader, false)) readable_again(g);  // their text changes no size
   // Idle empty files become due by age alone; a held one may have been closed.
-  if (stat.size == 0 || g.state == GenerationState::retiring) parts_.retirement->consider(g);
+  if (stat.size == 0 || g.state == GenerationState::retiring) parts_.retirement.consider(g);
 }
 
 bool Scanner::verify(Generation& g, const port::FileStat& stat) {
   bool in_flight = false;
   for (const auto& c : g.cursors)
-    in_flight |= !c->receivers.empty() && (!parts_.last_run.stopped_cleanly || c->read > c->settled);
-  auto verdict = parts_.reader->inspect(g, stat, in_flight);
-  const auto intact = verdict ? recover_marks(parts_, g, stat.size) : std::unexpected(verdict.error());
-  const auto has_ids = intact ? parts_.ledger->ids().verify(g, stat.size) : std::unexpected(intact.error());
+    in_flight |= !c->receivers.empty() && (!parts_.run.last.stopped_cleanly || c->read > c->settled);
+  auto verdict = parts_.reader.inspect(g, stat, in_flight);
+  const auto intact =
+      verdict ? recover_marks(parts_.run, parts_.store, parts_.reader, g, stat.size) : std::unexpected(verdict.error());
+  const auto has_ids = intact ? parts_.ledger.ids().verify(g, stat.size) : std::unexpected(intact.error());
   if (!has_ids) {
     ++parts_.stats.read_failures;
     reports_.unreadable(g.directory, g.name, has_ids.error());
@@ -634,7 +637,8 @@ bool Scanner::verify(Generation& g, const port::FileStat& stat) {
   if (!*has_ids && *verdict == Verdict::same) verdict = Verdict::power_cut;
   if (intact->value_or(0) > 0) verdict = Verdict::power_cut;
   // If lines were in flight, the copy of a truncated file must be found before the agent runs.
-  if (*verdict == Verdict::replaced && !in_flight && may_be_stale(parts_, g, stat)) {
+  if (*verdict == Verdict::replaced && !in_flight &&
+      may_be_stale(parts_.options, parts_.loop, parts_.reader, g, stat)) {
     rescan_within(kAbsentRescan);
     return false;
   }
@@ -646,12 +650,13 @@ bool Scanner::verify(Generation& g, const port::FileStat& stat) {
     return false;
   }
   if (*verdict == Verdict::power_cut && intact->value_or(stat.size) < g.tail.copied.end()) {
-    outlived_by_copy(parts_, g, stat, intact->value_or(stat.size)).seen.in_scan = scan_;
+    outlived_by_copy(parts_.stats, parts_.table, parts_.reader, g, stat, intact->value_or(stat.size)).seen.in_scan =
+        scan_;
     return false;
   }
   if (*verdict == Verdict::power_cut) {
     uint64_t size_before = g.size;
-    if (auto renewed = parts_.table->renew_all(g, stat.size, intact->value_or(stat.size)); !renewed) {
+    if (auto renewed = parts_.table.renew_all(g, stat.size, intact->value_or(stat.size)); !renewed) {
       ++parts_.stats.read_failures;
       g.seen.verified = false;
       reports_.unreadable(g.directory, g.name, renewed.error());
@@ -659,12 +664,12 @@ bool Scanner::verify(Generation& g, const port::FileStat& stat) {
     }
     ++parts_.stats.power_cuts;
     log_warn("generation_continued_after_power_cut",
-             {{"path", parts_.path(g)}, {"size", stat.size}, {"size_before", size_before}});
+             {{"path", source_path(parts_.options, g)}, {"size", stat.size}, {"size_before", size_before}});
     g.prefix = {};
   }
-  if (g.boot != parts_.boot) {
-    g.boot = parts_.boot;
-    parts_.ledger->touch(g);
+  if (g.boot != parts_.run.boot) {
+    g.boot = parts_.run.boot;
+    parts_.ledger.touch(g);
   }
   // A start does not sync the files of a long outage again.
   if (stat.size == g.size && parts_.loop.wall_now() - from_unix_ms(stat.modified_ns / 1'000'000) > kWrittenBackAfter)
@@ -672,21 +677,21 @@ bool Scanner::verify(Generation& g, const port::FileStat& stat) {
   // New bytes of a copy are compared first.
   g.size = g.proven = g.copy ? std::min(g.size, stat.size) : stat.size;
   g.arrivals.times.truncate(stat.size);
-  parts_.ledger->arrivals().note(g, true);
+  parts_.ledger.arrivals().note(g, true);
   for (auto& c : g.cursors) {
     c->read = c->settled;
     c->read_window = c->window.end == c->read ? c->window : CursorFingerprint{};
     c->in_oversize.reset();
-    if (auto lines = parts_.reader->lines(g, c->read, std::min(c->sent_before, g.size)); lines && *lines > 0)
+    if (auto lines = parts_.reader.lines(g, c->read, std::min(c->sent_before, g.size)); lines && *lines > 0)
       c->source->count({.maybe_duplicate = *lines}, nullptr);
     c->sent_before = 0;
   }
-  parts_.lost_files->note_verified(g);
-  parts_.table->keep_for_former(g);
-  parts_.copier->watch(g);
+  parts_.lost_files.note_verified(g);
+  parts_.table.keep_for_former(g);
+  parts_.copier.watch(g);
   learn(g);
-  parts_.table->wake(g);
-  parts_.retirement->consider(g);
+  parts_.table.wake(g);
+  parts_.retirement.consider(g);
   return true;
 }
 
@@ -697,10 +702,11 @@ void Scanner::add_alarms(std::vector<AgentAlarm>& to) const {
 
 void Scanner::status(AgentStats& stats) const {
   reports_.status(stats);
-  backlogs_.each(nullptr, [&](const std::string& category, const Backlogs::Sum& sum) {
+  parts_.backlogs.each(nullptr, [&](const std::string& category, const Backlogs::Sum& sum) {
     stats.staying_total += sum.files;
     if (stats.staying.size() < kStayingMax)
-      stats.staying.push_back({parts_.path(category, ""), "files behind older ones: " + std::to_string(sum.files)});
+      stats.staying.push_back(
+          {source_path(parts_.options, category, ""), "files behind older ones: " + std::to_string(sum.files)});
   });
   stats.over_quota = quota_.refused();
   stats.directories_watched = watched_.size();

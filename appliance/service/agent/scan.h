@@ -20,6 +20,7 @@
 #include <unordered_map>
 #include <vector>
 
+#include "service/agent/agent_run.h"
 #include "service/agent/backlogs.h"
 #include "service/agent/category_quota.h"
 #include "service/agent/copy_watch.h"
@@ -27,14 +28,40 @@
 #include "service/agent/generation_table.h"
 #include "service/agent/resting_directories.h"
 #include "service/agent/start_positions.h"
+#include "service/agent/successors.h"
 #include "service/agent/tree_selection.h"
 
 namespace ph::agent {
 
+class Ledger;
+class LostFiles;
+class Retirement;
+class SourceReader;
+class TailCopier;
+class TailCopyFiles;
+
 // Large class: one decision about each file, from its name, links, copies and generation.
 class Scanner {
  public:
-  Scanner(Parts& parts, WatcherFactory make_watcher);
+  struct Parts {
+    const AgentOptions& options;
+    const AgentRun& run;
+    port::Loop& loop;
+    port::KeyedStore& store;
+    SourceTree& tree;
+    AgentStats& stats;
+    TailStats& tail_stats;
+    GenerationTable& table;
+    Ledger& ledger;
+    SourceReader& reader;
+    Retirement& retirement;
+    TailCopyFiles& copy_files;
+    TailCopier& copier;
+    LostFiles& lost_files;
+    Backlogs& backlogs;
+  };
+
+  Scanner(const Parts& parts, WatcherFactory make_watcher);
 
   /// Looks at everything for the first time. Errors: agent.bad_pattern; file.* when the source directory itself cannot
   /// be listed. The call can then be repeated.
@@ -101,7 +128,7 @@ class Scanner {
   std::optional<Place> admit_unpacked(const std::string& directory, const std::string& name,
                                       const port::FileStat& stat);
 
-  Parts& parts_;
+  const Parts parts_;
   WatcherFactory make_watcher_;
   std::unique_ptr<port::Watcher> watcher_;
   std::unique_ptr<port::Timer> rescan_timer_;
@@ -116,9 +143,11 @@ class Scanner {
   CategoryQuota quota_;
   TreeSelection trees_;
   FileReports reports_;
-  Backlogs backlogs_;
-  RestingDirectories resting_{parts_};
-  StartPositions starts_{parts_};
+  Successors successors_{{parts_.options, parts_.loop, parts_.tree, parts_.tail_stats, parts_.table, parts_.reader,
+                          parts_.retirement, parts_.lost_files}};
+  RestingDirectories resting_{parts_.run, parts_.tree, parts_.table};
+  StartPositions starts_{
+      {parts_.options, parts_.loop, parts_.store, parts_.tree, parts_.tail_stats, parts_.table, parts_.ledger}};
   std::set<std::string> added_;  // directories that scan_added() lists
   std::vector<std::pair<StreamId, port::FileStat>> grown_copies_;
   std::set<std::string> around_;                                      // directories that are about to be listed

@@ -5,6 +5,7 @@
 
 #include "port/read_range.h"
 #include "service/agent/past_files.h"
+#include "service/agent/source_options.h"
 #include "service/agent/source_reader.h"
 
 namespace ph::agent {
@@ -16,8 +17,8 @@ constexpr Duration kZerosRetry = 250ms;
 constexpr ByteView kZeros{"\0\0\0\0", 4};  // UTF-16 has up to three in a row
 constexpr size_t kZerosProbed = 256 * 1024;
 
-bool waits_for_zeros(const Parts& parts, const Generation& g) {
-  return parts.tails(g) && !g.final_size && !g.in_archive();
+bool waits_for_zeros(const AgentOptions& options, const Generation& g) {
+  return is_tailed(options, g) && !g.final_size && !g.in_archive();
 }
 
 /// Returns the first position in [first, last) that has no zero, or else `last`.
@@ -33,9 +34,10 @@ uint64_t text_from(port::File& file, uint64_t first, uint64_t last) {
 
 /// The rest of the file must fit its fingerprints. A truncated log whose new lines begin with the same banner fits too,
 /// and is only read later. If too little is left to compare, only an earlier time shows that the size is stale.
-bool may_be_stale(Parts& parts, Generation& g, const port::FileStat& stat) {
-  if (!parts.tails(g) || g.state != GenerationState::live || g.copy || g.prefix.length() == 0) return false;
-  const auto file = parts.reader->file(g);
+bool may_be_stale(const AgentOptions& options, port::Loop& loop, SourceReader& reader, Generation& g,
+                  const port::FileStat& stat) {
+  if (!is_tailed(options, g) || g.state != GenerationState::live || g.copy || g.prefix.length() == 0) return false;
+  const auto file = reader.file(g);
   const auto now = file ? (*file)->stat() : std::unexpected(file.error());
   if (!now) return false;
   const port::FileStat& shorter = now->size < stat.size ? *now : stat;
@@ -44,22 +46,23 @@ bool may_be_stale(Parts& parts, Generation& g, const port::FileStat& stat) {
       !KnownContent::of(g).windows_fit(**file, now->size) ||
       !SourceReader::windows_match(g, **file, now->size).value_or(false))
     return false;
-  if (!g.tail.shorter_since) g.tail.shorter_since = parts.loop.now();
+  if (!g.tail.shorter_since) g.tail.shorter_since = loop.now();
   const bool is_older =
       shorter.size < g.size && shorter.modified_ns <= g.seen.modified_ns && match != Match::unknowable;
-  return parts.loop.now() - *g.tail.shorter_since < (is_older ? kAttributeCache : kSharePatience);
+  return loop.now() - *g.tail.shorter_since < (is_older ? kAttributeCache : kSharePatience);
 }
 
 /// One wait covers all zeros that the file has when it begins, so a log with many of them is not slowed down. Zeros
 /// at the end never become final: some programs allocate their log in advance, and no line waits behind them.
-bool zeros_are_final(Parts& parts, Generation& g, port::File& file, uint64_t position, std::optional<Duration>& again) {
+bool zeros_are_final(const AgentOptions& options, port::Loop& loop, Generation& g, port::File& file, uint64_t position,
+                     std::optional<Duration>& again) {
   AwaitedZeros& zeros = g.tail.zeros;
-  if (!waits_for_zeros(parts, g) || position < zeros.final_below) return true;
+  if (!waits_for_zeros(options, g) || position < zeros.final_below) return true;
   if (position >= zeros.awaited_below) {
     zeros.awaited_below = std::max(g.size, position + 1);
-    zeros.since = parts.loop.now();
+    zeros.since = loop.now();
   }
-  if (parts.loop.now() - zeros.since < kSharePatience) again = kZerosRetry;
+  if (loop.now() - zeros.since < kSharePatience) again = kZerosRetry;
   zeros.block_reader = true;
   if (again) return false;
   // In a file that ends with zeros, only this run is final, and only if text follows it.
@@ -75,18 +78,18 @@ bool zeros_are_final(Parts& parts, Generation& g, port::File& file, uint64_t pos
   return true;
 }
 
-size_t size_before_zeros(Parts& parts, Generation& g, port::File& file, uint64_t position, ByteView bytes,
-                         std::optional<Duration>& again) {
-  while (waits_for_zeros(parts, g)) {
+size_t size_before_zeros(const AgentOptions& options, port::Loop& loop, Generation& g, port::File& file,
+                         uint64_t position, ByteView bytes, std::optional<Duration>& again) {
+  while (waits_for_zeros(options, g)) {
     const size_t at = bytes.find(kZeros, std::max(g.tail.zeros.final_below, position) - position);
     if (at == ByteView::npos) break;
-    if (!zeros_are_final(parts, g, file, position + at, again)) return at;
+    if (!zeros_are_final(options, loop, g, file, position + at, again)) return at;
   }
   return bytes.size();
 }
 
-ByteView lasting_prefix(const Parts& parts, const Generation& g, ByteView first_bytes) {
-  if (!waits_for_zeros(parts, g) || first_bytes.size() <= g.tail.zeros.final_below) return first_bytes;
+ByteView lasting_prefix(const AgentOptions& options, const Generation& g, ByteView first_bytes) {
+  if (!waits_for_zeros(options, g) || first_bytes.size() <= g.tail.zeros.final_below) return first_bytes;
   first_bytes = first_bytes.substr(0, first_bytes.find(kZeros, g.tail.zeros.final_below));
   return first_bytes.substr(0, std::max<uint64_t>(first_bytes.find_last_not_of('\0') + 1, g.tail.zeros.final_below));
 }

@@ -10,9 +10,9 @@
 
 namespace ph::agent {
 
-SourceCounts::SourceCounts(const Parts& parts, const TargetOptions& target, const CursorStreams& streams,
-                           const WaitingLines& lines)
-    : parts_(parts), target_(target), streams_(streams), lines_(lines) {
+SourceCounts::SourceCounts(const AgentRun& run, GenerationTable& table, Ledger& ledger, const TargetOptions& target,
+                           const CursorStreams& streams, const WaitingLines& lines)
+    : run_(run), table_(table), ledger_(ledger), target_(target), streams_(streams), lines_(lines) {
   if (!target.book || !target.link) return;
   target.book->source.refresh = [this] { refresh(); };
   if (target.wants_far)
@@ -20,7 +20,7 @@ SourceCounts::SourceCounts(const Parts& parts, const TargetOptions& target, cons
 }
 
 tally::Entry* SourceCounts::entry_of(const Cursor& c) const {
-  return target_.book && target_.link ? target_.book->entry(parts_.node.bytes(), c.generation->category) : nullptr;
+  return target_.book && target_.link ? target_.book->entry(run_.node.bytes(), c.generation->category) : nullptr;
 }
 
 void SourceCounts::settled(const Cursor& c, uint64_t from, const CounterRecord& before, const CounterRecord& after) {
@@ -35,7 +35,7 @@ void SourceCounts::settled(const Cursor& c, uint64_t from, const CounterRecord& 
 }
 
 void SourceCounts::set_heads(tally::Entry& entry, const Cursor& c, uint64_t from) const {
-  const LineIds& ids = parts_.ledger->ids();
+  const LineIds& ids = ledger_.ids();
   for (; from <= c.settled; from = ids.next_change(*c.generation, from))
     entry.set_head(ids.stream_at(c, from), c.settled);
 }
@@ -43,7 +43,7 @@ void SourceCounts::set_heads(tally::Entry& entry, const Cursor& c, uint64_t from
 /// Lines of the previous run may arrive late. Without their positions, only the clock could tell that they are counted.
 void SourceCounts::restore_heads() const {
   streams_.each([&](const Cursor& c) {
-    const bool counted = c.settled > 0 && target_.book->find(tally::Flow(parts_.node.bytes()) + c.generation->category);
+    const bool counted = c.settled > 0 && target_.book->find(tally::Flow(run_.node.bytes()) + c.generation->category);
     if (counted) set_heads(*entry_of(c), c, 0);
   });
 }
@@ -69,7 +69,7 @@ void SourceCounts::refresh() {
   const WaitingLines::Sum sum = lines_.sum();
   for (const auto& [category, waiting] : sum.by_category) waiting_[category] = waiting;
   for (const auto& [category, waiting] : waiting_) {
-    tally::Entry* const entry = target_.book->entry(parts_.node.bytes(), category);
+    tally::Entry* const entry = target_.book->entry(run_.node.bytes(), category);
     if (!entry || std::pair(entry->in_flight, entry->unread_bytes) == waiting) continue;
     std::tie(entry->in_flight, entry->unread_bytes) = waiting;
     target_.book->touch(*entry);
@@ -83,7 +83,7 @@ std::function<bool()> SourceCounts::barrier() const {
   streams_.each([&](const Cursor& c) {
     if (delivery_of(c).keeps_settled()) open.emplace_back(c.generation->id, c.source, c.settled);
   });
-  return [&table = *parts_.table, open = std::move(open)]() mutable {
+  return [&table = table_, open = std::move(open)]() mutable {
     for (; !open.empty(); open.pop_back()) {
       const auto& [id, source, position] = open.back();
       const Generation* const g = table.find(id);

@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "service/agent/agent.h"
+#include "service/agent/agent_run.h"
 #include "service/agent/cursor_streams.h"
 #include "service/agent/generation_table.h"
 #include "service/agent/waiting_lines.h"
@@ -18,11 +19,13 @@ struct Entry;
 
 namespace ph::agent {
 
+class Ledger;
+
 class SourceCounts {
  public:
   /// Does nothing if the target has no book. The arguments must outlive this object.
-  SourceCounts(const Parts& parts, const TargetOptions& target, const CursorStreams& streams,
-               const WaitingLines& lines);
+  SourceCounts(const AgentRun& run, GenerationTable& table, Ledger& ledger, const TargetOptions& target,
+               const CursorStreams& streams, const WaitingLines& lines);
 
   /// Adds the change of the target's counters by which the cursor has moved on from a position.
   void settled(const Cursor& c, uint64_t from, const CounterRecord& before, const CounterRecord& after);
@@ -41,7 +44,9 @@ class SourceCounts {
   void refresh();
   std::function<bool()> barrier() const;
 
-  const Parts& parts_;
+  const AgentRun& run_;
+  GenerationTable& table_;
+  Ledger& ledger_;
   const TargetOptions& target_;
   const CursorStreams& streams_;
   const WaitingLines& lines_;

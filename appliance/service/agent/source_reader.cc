@@ -12,6 +12,7 @@
 #include "service/agent/conversions.h"
 #include "service/agent/ledger.h"
 #include "service/agent/share_delays.h"
+#include "service/agent/source_options.h"
 
 namespace ph::agent {
 namespace {
@@ -34,10 +35,10 @@ Result<bool> SourceReader::verify_prefix(Generation& g, port::File& file, uint64
   PH_ASSIGN(size_t n, file.read_at(0, first, std::min<uint64_t>(size, kPrefixMax)));
   ByteView bytes(first, n);
   if (g.prefix.match(bytes) != Match::same) return false;
-  if (bytes.size() > g.prefix.length()) bytes = lasting_prefix(parts_, g, bytes);
+  if (bytes.size() > g.prefix.length()) bytes = lasting_prefix(parts_.options, g, bytes);
   if (bytes.size() > g.prefix.length()) {
     g.prefix = Prefix::of(bytes);
-    if (!g.cursors.empty()) parts_.ledger->touch(g);
+    if (!g.cursors.empty()) parts_.ledger.touch(g);
   }
   return true;
 }
@@ -63,7 +64,7 @@ Result<std::optional<SourceReader::Taken>> SourceReader::take(Cursor& c, port::F
   }
   g.seen.modified_ns = outcome.stat.modified_ns;
   g.proven = outcome.stat.size;
-  taken.size = size_before_zeros(parts_, g, file, c.read, taken.payload(), outcome.again);
+  taken.size = size_before_zeros(parts_.options, parts_.loop, g, file, c.read, taken.payload(), outcome.again);
   return taken;
 }
 
@@ -80,13 +81,13 @@ SourceReader::Outcome SourceReader::read(Cursor& c, size_t bytes_max) {
     outcome.no_data = NoData::replaced;
     return outcome;
   }
-  if (stat->size > g.size) parts_.table->grown(g, stat->size);
-  parts_.ledger->arrivals().note(g);  // it may have been unreadable
+  if (stat->size > g.size) parts_.table.grown(g, stat->size);
+  parts_.ledger.arrivals().note(g);  // it may have been unreadable
   if (stat->allocated < stat->size && stat->size - c.read >= kHoleMin) {
     auto end = behind_hole(f, c.read);
     if (!end) return lost(g, end.error());
     if (*end > c.read) {
-      if (!zeros_are_final(parts_, g, f, c.read, outcome.again)) return outcome;
+      if (!zeros_are_final(parts_.options, parts_.loop, g, f, c.read, outcome.again)) return outcome;
       outcome.no_data = NoData::hole;
       outcome.hole_end = std::min(*end, g.size);
       return outcome;
@@ -124,7 +125,7 @@ Result<uint64_t> SourceReader::behind_hole(port::File& file, uint64_t at) {
 
 SourceReader::Outcome SourceReader::lost(const Generation& g, const Error& error) {
   ++parts_.stats.read_failures;
-  log_debug("source_read_failed", {{"path", parts_.path(g)}, {"error", error.to_string()}});
+  log_debug("source_read_failed", {{"path", source_path(parts_.options, g)}, {"error", error.to_string()}});
   Outcome outcome;
   outcome.no_data = NoData::unavailable;
   return outcome;
@@ -256,7 +257,7 @@ event::Block SourceReader::head_of(const Cursor& c, event::Block head) const {
   const Generation& g = *c.generation;
   head.kind = event::BlockKind::lines;
   head.category = g.category;
-  head.id = {parts_.node, parts_.ledger->ids().stream_at(c, c.read), c.read, c.read};
+  head.id = {parts_.run.node, parts_.ledger.ids().stream_at(c, c.read), c.read, c.read};
   head.accepted_at = g.arrivals.times.parts() > 0 ? g.arrivals.times.find(c.read).at : parts_.loop.wall_now();
   if (g.settings.route && !g.settings.route->node_name.empty()) {
     head.node_name = g.settings.route->node_name;
@@ -398,10 +399,10 @@ Result<Verdict> SourceReader::inspect(Generation& g, const port::FileStat& stat,
   Found found;
   found.size = stat.size;
   found.prefix = g.prefix.match({bytes, n});
-  known.same_boot = g.boot == parts_.boot || g.boot == 0 || parts_.boot == 0;
+  known.same_boot = g.boot == parts_.run.boot || g.boot == 0 || parts_.run.boot == 0;
   known.in_flight = in_flight;
   known.position = g.tail.copied.end();
-  if (known.same_boot && parts_.tails(g)) known.position = g.proven;  // unread lines were truncated
+  if (known.same_boot && is_tailed(parts_.options, g)) known.position = g.proven;  // unread lines were truncated
   for (const auto& c : g.cursors) known.position = std::max({known.position, c->settled, c->read});
   PH_ASSIGN(found.windows_match, windows_match(g, *f, stat.size));
   return judge(known, found);
@@ -466,7 +467,7 @@ Result<> SourceReader::learn(Generation& g) {
   PH_ASSIGN(port::File * f, file(g));
   char bytes[kPrefixMax];
   PH_ASSIGN(size_t n, f->read_at(0, bytes, sizeof bytes));
-  g.prefix = Prefix::of(lasting_prefix(parts_, g, {bytes, n}));
+  g.prefix = Prefix::of(lasting_prefix(parts_.options, g, {bytes, n}));
   for (auto& c : g.cursors) {
     const size_t length = std::min<uint64_t>(c->read, kWindowMax);
     PH_ASSIGN(n, f->read_at(c->read - length, bytes, length));

@@ -15,16 +15,35 @@
 
 #include "core/agent/line_packer.h"
 #include "port/event_source.h"
+#include "service/agent/agent_run.h"
 #include "service/agent/generation_table.h"
 #include "service/agent/idle_files.h"
 
 namespace ph::agent {
 
+class Disposal;
+class Ledger;
+class Retirement;
+class TailCopier;
+
 class SourceReader {
  public:
+  struct Parts {
+    const AgentOptions& options;
+    const AgentRun& run;
+    port::Loop& loop;
+    const SourceTree& tree;
+    AgentStats& stats;
+    GenerationTable& table;
+    Ledger& ledger;
+    Retirement& retirement;
+    Disposal& disposal;
+    TailCopier& copier;
+  };
+
   static constexpr size_t kReadMin = 4096;
 
-  explicit SourceReader(Parts& parts) : parts_(parts) {}
+  explicit SourceReader(const Parts& parts) : parts_(parts) {}
 
   IdleFiles& idle() { return idle_; }
 
@@ -139,8 +158,8 @@ class SourceReader {
   Outcome read_converted(Cursor& c, port::File& file, size_t bytes_max, const Reading& reading);
   Result<Read> converted_piece(Cursor& c, Taken& taken, size_t size, const Reading& reading, event::Block flags);
 
-  Parts& parts_;
-  IdleFiles idle_{parts_};
+  const Parts parts_;
+  IdleFiles idle_{{parts_.options, parts_.loop, parts_.tree, parts_.table, *this, parts_.retirement}};
   std::list<Generation*> open_;    // most recently used first
   std::list<Generation*> tailed_;  // likewise
   size_t pinned_ = 0;

@@ -23,22 +23,23 @@ void date_old_lines(DecodedLines& decoded, uint64_t position, const FileFacts& f
 }
 
 /// Returns true while the previous file may still take the first records of this one into its last line.
-bool awaits_previous_file(const Parts& parts, Cursor& c, const SourceBytes& source, Duration patience) {
-  if (source.before.empty() || !previous_file_is_unread(parts, c) || !ends_within_line(source.before, source.format))
+bool awaits_previous_file(port::Loop& loop, GenerationTable& table, Cursor& c, const SourceBytes& source,
+                          Duration patience) {
+  if (source.before.empty() || !previous_file_is_unread(table, c) || !ends_within_line(source.before, source.format))
     return false;
-  if (!c.events.split_since) c.events.split_since = parts.loop.now();
-  return parts.loop.now() - *c.events.split_since < patience;
+  if (!c.events.split_since) c.events.split_since = loop.now();
+  return loop.now() - *c.events.split_since < patience;
 }
 
 /// `more`: the file has further bytes.
-DecodedLines decode_over_rotation(const Parts& parts, const Cursor& c, SourceBytes source, bool more) {
+DecodedLines decode_over_rotation(const SourceReader::Parts& parts, const Cursor& c, SourceBytes source, bool more) {
   DecodedLines decoded = decode_lines(source);
   if (more || (!decoded.waits && std::ranges::none_of(decoded.lines, &DecodedLines::Line::open))) return decoded;
-  const std::string next = bytes_of_next_file(parts, *c.generation, source.line_max);
+  const std::string next = bytes_of_next_file(parts.tree, parts.table, *c.generation, source.line_max);
   if (next.empty()) return decoded;
   source.next = next;
   decoded = decode_lines(source);
-  note_joined(parts, c, decoded.joined_until);
+  note_joined(parts.run, parts.loop, parts.table, c, decoded.joined_until);
   return decoded;
 }
 
@@ -78,11 +79,12 @@ SourceReader::Outcome SourceReader::read_converted(Cursor& c, port::File& file, 
   }
   const size_t most = std::max(source.line_max + 1, limits::kBlockBytesMax);
   const bool looks_back = source.format != LogFormat::lines && (c.events.parts_before || c.read == 0);
-  const auto before = looks_back ? bytes_before(parts_, c, file, most) : std::string();
+  const auto before = looks_back ? bytes_before(parts_.tree, parts_.table, c, file, most) : std::string();
   if (!before) return lost(g, before.error());
   source.before = *before;
   source.joined_until = g.settings.joined_until;
-  if (c.read == 0 && awaits_previous_file(parts_, c, source, kSplitPatience)) return {.again = kRotationPoll};
+  if (c.read == 0 && awaits_previous_file(parts_.loop, parts_.table, c, source, kSplitPatience))
+    return {.again = kRotationPoll};
 
   for (size_t limit = packing.bytes_max;; limit = limit < limits::kBlockBytesMax ? limits::kBlockBytesMax : most) {
     const auto want = static_cast<size_t>(std::min<uint64_t>(g.size - c.read, limit));

@@ -4,6 +4,7 @@
 
 #include "service/agent/disposal.h"
 #include "service/agent/file_checks.h"
+#include "service/agent/source_options.h"
 #include "service/agent/source_reader.h"
 #include "service/agent/tail_copier.h"
 
@@ -15,7 +16,7 @@ constexpr size_t kPinnedMax = 256;  // deleted files kept alive to be read to th
 }  // namespace
 
 Result<port::File*> SourceReader::file(Generation& g) {
-  if (!g.open.file) g.open.tailed = parts_.tails(g);
+  if (!g.open.file) g.open.tailed = is_tailed(parts_.options, g);
   std::list<Generation*>& list = g.open.tailed ? tailed_ : open_;
   if (g.open.file) {
     if (!g.open.pinned) list.splice(list.begin(), list, g.open.place);
@@ -24,12 +25,12 @@ Result<port::File*> SourceReader::file(Generation& g) {
   PH_ASSIGN(auto opened, parts_.tree.open_file(g.directory, g.name));
   PH_ASSIGN(port::FileStat stat, opened->stat());
   if (stat.device != g.identity.device || stat.inode != g.identity.inode)
-    return fail(errors::other_file, parts_.path(g));
+    return fail(errors::other_file, source_path(parts_.options, g));
   g.open.file = std::move(opened);
   list.push_front(&g);
   g.open.place = list.begin();
   if (list.size() > open_max(g.open.tailed)) {
-    parts_.copier->hurry(*list.back());
+    parts_.copier.hurry(*list.back());
     close(*list.back());
   }
   return g.open.file.get();
@@ -43,9 +44,9 @@ size_t SourceReader::open_max(bool tailed) const {
 void SourceReader::keep_open(Generation& g) {
   while (!g.open.file && tailed_.size() >= open_max(true)) {
     Generation& oldest = *tailed_.back();
-    refresh(parts_, oldest);
+    refresh(parts_.tree, parts_.table, *this, parts_.retirement, oldest);
     if (oldest.open.pinned) continue;
-    parts_.copier->copy_now(oldest);
+    parts_.copier.copy_now(oldest);
     close(oldest);
   }
   (void)file(g);  // a read reports the error
@@ -53,9 +54,10 @@ void SourceReader::keep_open(Generation& g) {
 
 void SourceReader::close(Generation& g) {
   if (!g.open.file) return;
-  if (g.open.pinned && parts_.tails(g) && !g.in_archive() && closing_ < parts_.options.tail.descriptors_max) {
+  if (g.open.pinned && is_tailed(parts_.options, g) && !g.in_archive() &&
+      closing_ < parts_.options.tail.descriptors_max) {
     ++closing_;
-    parts_.disposal->add([file = std::move(g.open.file)]() mutable { file.reset(); }, [this] { --closing_; });
+    parts_.disposal.add([file = std::move(g.open.file)]() mutable { file.reset(); }, [this] { --closing_; });
   }
   if (g.open.pinned)
     --pinned_;
@@ -74,7 +76,7 @@ void SourceReader::pin(Generation& g) {
 }
 
 size_t SourceReader::pinned_max(const Generation& g) const {
-  return std::max(kPinnedMax, parts_.tails(g) ? parts_.options.tail.descriptors_max : 0);
+  return std::max(kPinnedMax, is_tailed(parts_.options, g) ? parts_.options.tail.descriptors_max : 0);
 }
 
 void SourceReader::adopt(Generation& g, std::shared_ptr<port::File> file) {

@@ -45,9 +45,9 @@ bool targets_keep_up(const Generation& g, uint64_t earlier_size) {
 void SourceSync::schedule() {
   if (parts_.options.sync > Duration::zero()) return timer_->start(parts_.options.sync, [this] { begin_round(); });
   timer_->start(kMarksPause, [this] {
-    if (!parts_.running) return;
+    if (!parts_.run.running) return;
     each_candidate([this](Generation& g) {
-      if (needs_sync(g)) mark_without_sync(parts_, g);
+      if (needs_sync(g)) mark_without_sync(parts_.ledger, g);
     });
     schedule();
   });
@@ -56,15 +56,15 @@ void SourceSync::schedule() {
 /// Visits the files that have changed or are undecided. The others take part less often the more there are, so the
 /// files of a long outage do not make the rounds longer.
 void SourceSync::each_candidate(const std::function<void(Generation&)>& visit) {
-  std::set<StreamId> ids = parts_.table->take_woken();
+  std::set<StreamId> ids = parts_.table.take_woken();
   ids.merge(std::exchange(undecided_, {}));
   if (rounds_to_sweep_ == 0) {
-    rounds_to_sweep_ = parts_.table->size() / kSweptPerRound;
-    return parts_.table->each(visit);
+    rounds_to_sweep_ = parts_.table.size() / kSweptPerRound;
+    return parts_.table.each(visit);
   }
   --rounds_to_sweep_;
   for (const StreamId id : ids)
-    if (Generation* const g = parts_.table->find(id)) visit(*g);
+    if (Generation* const g = parts_.table.find(id)) visit(*g);
 }
 
 void SourceSync::begin_round() {
@@ -76,7 +76,7 @@ void SourceSync::begin_round() {
       // The previous round may have left out a delivered file, which then ended at its last mark.
       const uint64_t known = std::max(g.sync.size, g.sync.marks.empty() ? 0 : g.sync.marks.back().end);
       const bool omits =
-          mark_instead_of_sync(parts_, g, targets_keep_up(g, earlier.contains(g.id) ? earlier.at(g.id) : known));
+          mark_instead_of_sync(parts_.ledger, g, targets_keep_up(g, earlier.contains(g.id) ? earlier.at(g.id) : known));
       if (omits) {
         sizes_[g.id] = g.size;
         if (!targets_keep_up(g, g.size)) undecided_.insert(g.id);
@@ -90,7 +90,7 @@ void SourceSync::begin_round() {
         waiting_.push_back(g.id);
     });
   }
-  if (of_backlogs_.empty()) of_backlogs_ = parts_.backlogs->take_unsynced();
+  if (of_backlogs_.empty()) of_backlogs_ = parts_.backlogs.take_unsynced();
   left_in_round_ = kRoundFilesMax;
   sync_next();
 }
@@ -109,7 +109,7 @@ std::shared_ptr<port::File> SourceSync::descriptor_of(const Generation& g) const
 /// Returns null if the round is over.
 std::shared_ptr<port::File> SourceSync::next_file() {
   while (left_in_round_ > 0 && !waiting_.empty()) {
-    Generation* g = parts_.table->find(waiting_.back());
+    Generation* g = parts_.table.find(waiting_.back());
     waiting_.pop_back();
     if (!g || !needs_sync(*g)) continue;
     --left_in_round_;
@@ -127,11 +127,11 @@ std::shared_ptr<port::File> SourceSync::next_file() {
 }
 
 void SourceSync::sync_next() {
-  if (!parts_.running) return;
+  if (!parts_.run.running) return;
   if (auto file = next_file()) {
     auto outcome = std::make_shared<Result<>>();
     parts_.disk.run_aside([outcome, file = std::move(file)] { *outcome = file->sync(); },
-                          [this, alive = parts_.alive, outcome] {
+                          [this, alive = parts_.run.alive, outcome] {
                             if (!*alive) return;
                             ++(*outcome ? parts_.stats.syncs : parts_.stats.sync_failures);
                             if (!*outcome)

@@ -9,13 +9,29 @@
 #include <string>
 #include <vector>
 
+#include "service/agent/agent_run.h"
 #include "service/agent/generation_table.h"
 
 namespace ph::agent {
 
+class Backlogs;
+class Ledger;
+
 class SourceSync {
  public:
-  explicit SourceSync(Parts& parts) : parts_(parts), timer_(parts.loop.make_timer()) {}
+  struct Parts {
+    const AgentOptions& options;
+    const AgentRun& run;
+    port::Loop& loop;
+    port::DiskQueue& disk;
+    const SourceTree& tree;
+    AgentStats& stats;
+    GenerationTable& table;
+    Ledger& ledger;
+    Backlogs& backlogs;
+  };
+
+  explicit SourceSync(const Parts& parts) : parts_(parts), timer_(parts.loop.make_timer()) {}
 
   /// Schedules the next round, which only adds marks if syncs are turned off. Rounds end when the agent stops.
   void schedule();
@@ -27,7 +43,7 @@ class SourceSync {
   std::shared_ptr<port::File> next_file();
   std::shared_ptr<port::File> descriptor_of(const Generation& g) const;
 
-  Parts& parts_;
+  const Parts parts_;
   std::unique_ptr<port::Timer> timer_;
   std::vector<StreamId> waiting_;       // each generation at most once
   std::map<StreamId, int> omitted_;     // rounds in a row without this generation, because its deletion is near

@@ -9,6 +9,7 @@
 #include "core/agent/tree_rule.h"
 #include "port/read_range.h"
 #include "service/agent/ledger.h"
+#include "service/agent/source_options.h"
 
 namespace ph::agent {
 namespace {
@@ -23,9 +24,9 @@ Result<> StartPositions::load() {
   for (const Tree& tree : parts_.options.directories) PH_TRY(add_rule(tree));
   if (rules_.empty()) return {};
   // If the directory was read without the setting, its unknown files were made while the agent was stopped.
-  parts_.table->each([this](const Generation& g) {
+  parts_.table.each([this](const Generation& g) {
     const auto rule = rules_.find(directory_of(g.settings.shown_path));
-    if (rule != rules_.end() && parts_.tails(g)) rule->second.skips_found = false;
+    if (rule != rules_.end() && is_tailed(parts_.options, g)) rule->second.skips_found = false;
   });
   return {};
 }
@@ -47,7 +48,7 @@ Result<> StartPositions::add_rule(const Tree& tree) {
     rule.since_ns = to_unix_ms(parts_.loop.wall_now()) * kNsPerMs;
     std::string time;
     put_fixed<int64_t>(time, rule.since_ns);
-    parts_.ledger->put(std::move(key), std::move(time));
+    parts_.ledger.put(std::move(key), std::move(time));
   }
   rules_.emplace(tree.dir, rule);
   return {};
@@ -66,7 +67,7 @@ const std::string& StartPositions::directory_of(const std::string& shown_path) c
 const StartPositions::Rule* StartPositions::rule_of(const FreshFile& file) const {
   const auto rule = rules_.find(directory_of(file.shown_path));
   if (rule == rules_.end()) return nullptr;
-  const CategoryOptions* const options = parts_.options_of(file.source.category);
+  const CategoryOptions* const options = category_options(parts_.options, file.source.category);
   return in_tree(file.directory) || (options ? options->tail : parts_.options.tails()) ? &rule->second : nullptr;
 }
 
@@ -87,7 +88,7 @@ uint64_t StartPositions::take(const FreshFile& file) {
   const auto end = end_of_last_line(file, *rule);
   if (!end)
     log_warn("source_file_not_skipped",
-             {{"path", parts_.path(file.directory, file.name)}, {"error", end.error().to_string()}});
+             {{"path", source_path(parts_.options, file.directory, file.name)}, {"error", end.error().to_string()}});
   parts_.tail_stats.ignored_bytes += end.value_or(0);
   return end.value_or(0);
 }
@@ -98,7 +99,7 @@ Result<uint64_t> StartPositions::end_of_last_line(const FreshFile& file, const R
   const uint64_t size = file.stat.size;
   PH_ASSIGN(const auto opened, parts_.tree.open_file(file.directory, file.name));
   PH_ASSIGN(const std::string mark, port::read_range(*opened, 0, 3));
-  const CategoryOptions* const options = parts_.options_of(file.source.category);
+  const CategoryOptions* const options = category_options(parts_.options, file.source.category);
   const Encoding encoding = encoding_of(mark, rule.encoding.value_or(options ? options->encoding : Encoding::raw));
   for (const uint64_t window : {kUsualLineMax, parts_.options.line_max.value + sizeof(char16_t)}) {
     const uint64_t first = size - std::min(size, window);

@@ -17,9 +17,21 @@
 
 namespace ph::agent {
 
+class Ledger;
+
 class StartPositions {
  public:
-  explicit StartPositions(Parts& parts) : parts_(parts) {}
+  struct Parts {
+    const AgentOptions& options;
+    port::Loop& loop;
+    port::KeyedStore& store;
+    const SourceTree& tree;
+    TailStats& tail_stats;
+    GenerationTable& table;
+    Ledger& ledger;
+  };
+
+  explicit StartPositions(const Parts& parts) : parts_(parts) {}
 
   /// Call it before the first scan, when the stored generations are loaded. Errors: of the store.
   Result<> load();
@@ -41,7 +53,7 @@ class StartPositions {
   const Rule* rule_of(const FreshFile& file) const;
   Result<uint64_t> end_of_last_line(const FreshFile& file, const Rule& rule) const;
 
-  Parts& parts_;
+  const Parts parts_;
   std::map<std::string, Rule> rules_;  // by configured directory
   // Modification time and size, by device and inode; at most AgentOptions::files_max.
   std::map<std::pair<uint64_t, uint64_t>, std::pair<int64_t, uint64_t>> found_;

@@ -11,6 +11,7 @@
 #include "service/agent/archive_index.h"
 #include "service/agent/file_checks.h"
 #include "service/agent/lost_files.h"
+#include "service/agent/source_options.h"
 
 namespace ph::agent {
 namespace {
@@ -35,13 +36,13 @@ std::optional<Successors::Predecessor> Successors::find(const std::string& direc
   for (std::string& original : ArchiveIndex::originals_of(name)) {
     const LogName log{directory, std::move(original)};
     const std::string group = group_of(directory, log.original);
-    if (parts_.table->group_size(group) <= kPresentComparedMax)
-      parts_.table->each_in_group(group, [&](Generation& g) {
-        if (g.size >= kEvidenceMin && g.readable() && !g.in_archive() && !g.cursors.empty() && parts_.tails(g) &&
-            log_of(g) == log)
+    if (parts_.table.group_size(group) <= kPresentComparedMax)
+      parts_.table.each_in_group(group, [&](Generation& g) {
+        if (g.size >= kEvidenceMin && g.readable() && !g.in_archive() && !g.cursors.empty() &&
+            is_tailed(parts_.options, g) && log_of(g) == log)
           present.push_back(&g);
       });
-    for (const KnownContent* const known : parts_.lost_files->past().of(log, kPastComparedMax))
+    for (const KnownContent* const known : parts_.lost_files.past().of(log, kPastComparedMax))
       past.emplace_back(log, known);
   }
   if (stat.size == 0 || (present.empty() && past.empty())) return std::nullopt;
@@ -66,11 +67,11 @@ std::optional<Successors::Predecessor> Successors::find(const std::string& direc
 /// An NFS client renames a file that is replaced while it is open.
 std::optional<Successors::Predecessor> Successors::present_in(Generation& g, const Candidate& candidate) {
   KnownContent known = KnownContent::of(g);
-  if (!known.begins(candidate.first_bytes) || (leads_to(parts_, g) && !g.name.starts_with(".nfs")) ||
+  if (!known.begins(candidate.first_bytes) || (leads_to(parts_.tree, g) && !g.name.starts_with(".nfs")) ||
       !known.windows_fit(candidate.file, candidate.stat.size))
     return std::nullopt;
   if (g.open.file) {
-    refresh(parts_, g);
+    refresh(parts_.tree, parts_.table, parts_.reader, parts_.retirement, g);
     known.size = g.size;
     const uint64_t end = std::min(g.size, candidate.stat.size), length = std::min<uint64_t>(end, kWindowMax);
     const auto own = port::read_range(*g.open.file, end - length, length);
@@ -99,14 +100,15 @@ std::optional<Successors::Predecessor> Successors::past_in(const KnownContent& k
 Generation& Successors::take_over(const Predecessor& from, Place place, const port::FileStat& stat) {
   PH_ASSERT(from.complete && stat.size >= from.content.size, "a successor has all bytes of its predecessor");
   ++parts_.tail_stats.returned_files;
-  log_info("source_file_returned", {{"path", parts_.path(place.directory, place.name)}, {"size", from.content.size}});
+  log_info("source_file_returned",
+           {{"path", source_path(parts_.options, place.directory, place.name)}, {"size", from.content.size}});
   Generation* const old = from.present;
   if (!old) {
-    parts_.lost_files->past().forget(from.log, from.content.id);
-    Generation& g = parts_.table->create(std::move(place), stat);
+    parts_.lost_files.past().forget(from.log, from.content.id);
+    Generation& g = parts_.table.create(std::move(place), stat);
     for (const KnownContent::Target& target : from.content.targets)
       for (const auto& c : g.cursors)
-        if (c->source == target.source) parts_.table->continue_at(*c, target.window.end, target.dropped);
+        if (c->source == target.source) parts_.table.continue_at(*c, target.window.end, target.dropped);
     return g;
   }
   if (const std::shared_ptr<port::File> file = old->open.file; file && file->stat()) {
@@ -117,20 +119,20 @@ Generation& Successors::take_over(const Predecessor& from, Place place, const po
       const uint64_t first = old->size - std::min(old->size, parts_.options.line_max.value);
       const std::string last = port::read_range(*file, first, old->size - first).value_or("");
       const size_t newline = last.contains('\0') ? last.npos : last.rfind('\n');  // UTF-16 has longer newlines
-      return parts_.table->create(std::move(place), stat, newline == last.npos ? 0 : first + newline + 1);
+      return parts_.table.create(std::move(place), stat, newline == last.npos ? 0 : first + newline + 1);
     }
   }
-  parts_.table->move_to_successor(*old, place.directory, place.name, stat);
+  parts_.table.move_to_successor(*old, place.directory, place.name, stat);
   return *old;
 }
 
 Generation* Successors::follow_device(const std::string& directory, const std::string& name,
                                       const port::FileStat& stat) {
   if (stat.birth_ns == 0) return nullptr;
-  for (const uint64_t device : parts_.table->devices()) {
-    Generation* const g = parts_.table->by_inode(device, stat.inode);
-    if (!g || !same_inode(g->identity, stat) || !parts_.tails(*g) || leads_to(parts_, *g)) continue;
-    parts_.table->move_to_successor(*g, directory, name, stat);
+  for (const uint64_t device : parts_.table.devices()) {
+    Generation* const g = parts_.table.by_inode(device, stat.inode);
+    if (!g || !same_inode(g->identity, stat) || !is_tailed(parts_.options, *g) || leads_to(parts_.tree, *g)) continue;
+    parts_.table.move_to_successor(*g, directory, name, stat);
     return g;
   }
   return nullptr;

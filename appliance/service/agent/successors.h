@@ -14,9 +14,25 @@
 
 namespace ph::agent {
 
+class GenerationTable;
+class LostFiles;
+class Retirement;
+class SourceReader;
+
 class Successors {
  public:
-  explicit Successors(Parts& parts) : parts_(parts) {}
+  struct Parts {
+    const AgentOptions& options;
+    port::Loop& loop;
+    const SourceTree& tree;
+    TailStats& tail_stats;
+    GenerationTable& table;
+    SourceReader& reader;
+    Retirement& retirement;
+    LostFiles& lost_files;
+  };
+
+  explicit Successors(const Parts& parts) : parts_(parts) {}
 
   struct Predecessor {
     KnownContent content;
@@ -40,7 +56,7 @@ class Successors {
   std::optional<Predecessor> present_in(Generation& g, const Candidate& candidate);
   std::optional<Predecessor> past_in(const KnownContent& known, const Candidate& candidate) const;
 
-  Parts& parts_;
+  const Parts parts_;
 };
 
 }  // namespace ph::agent

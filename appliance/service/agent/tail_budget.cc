@@ -9,6 +9,7 @@
 #include "core/agent/tree_rule.h"
 #include "service/agent/agent_source.h"
 #include "service/agent/disposal.h"
+#include "service/agent/source_options.h"
 #include "service/agent/tail_copier.h"
 #include "service/agent/tail_copy_files.h"
 #include "service/agent/unpacked_file.h"
@@ -42,17 +43,17 @@ uint64_t first_uncopied(const Generation& g) {
 
 }  // namespace
 
-TailBudget::TailBudget(Parts& parts, port::Files& files)
+TailBudget::TailBudget(const Parts& parts, port::Files& files)
     : parts_(parts),
       files_(files),
       kubernetes_(std::ranges::any_of(parts.options.directories, tails_pods)),
       timer_(parts.loop.make_timer()) {}
 
 void TailBudget::start() {
-  if (parts_.copy_files->bytes() > 0) {
+  if (parts_.copy_files.bytes() > 0) {
     copies_device_ = device_of(files_, parts_.options.tail.directory);
-    parts_.table->each([this](const Generation& g) {
-      if (parts_.tails(g)) log_devices_.insert(g.identity.device);
+    parts_.table.each([this](const Generation& g) {
+      if (is_tailed(parts_.options, g)) log_devices_.insert(g.identity.device);
     });
   }
   check();
@@ -92,7 +93,7 @@ void TailBudget::measure(Generation& g, Held& held) {
   if (const uint64_t position = first_uncopied(g); std::exchange(held.position, position) < position)
     held.moved_at = parts_.loop.now();
   HeldSum& sum = sums_[held.device];
-  if (sum.directory.empty()) sum.directory = parts_.path(g.directory, "");
+  if (sum.directory.empty()) sum.directory = source_path(parts_.options, g.directory, "");
   sum.bytes += held.bytes;
   if (moves(held)) sum.moving += held.bytes;
 }
@@ -100,7 +101,7 @@ void TailBudget::measure(Generation& g, Held& held) {
 void TailBudget::measure_all() {
   sums_.clear();
   for (auto entry = held_.begin(); entry != held_.end();) {
-    Generation* const g = parts_.table->find(entry->first);
+    Generation* const g = parts_.table.find(entry->first);
     const bool open = g && g->open.file;
     if (open) measure(*g, entry->second);
     entry = open && (g->open.pinned || entry->second.bytes > 0) ? std::next(entry) : held_.erase(entry);
@@ -109,7 +110,7 @@ void TailBudget::measure_all() {
 
 void TailBudget::check_within(Duration delay) {
   const Instant due = parts_.loop.now() + delay;
-  if (!parts_.running || (timer_->pending() && due_ <= due)) return;
+  if (!parts_.run.running || (timer_->pending() && due_ <= due)) return;
   due_ = due;
   timer_->start(delay, [this] { check(); });
 }
@@ -117,27 +118,27 @@ void TailBudget::check_within(Duration delay) {
 /// A file that is still being closed counts neither as kept nor as free, so the budget seems smaller than it is. Lines
 /// are therefore given up only behind the jobs of the Disposal, and after a second measurement.
 void TailBudget::check() {
-  if (!parts_.running) return;
+  if (!parts_.run.running) return;
   measure_all();
   if (!making_room_ && !exceeded_disks().empty()) {
     making_room_ = true;
-    parts_.disposal->add([] {},
-                         [this] {
-                           making_room_ = false;
-                           if (!parts_.running) return;
-                           measure_all();
-                           for (const uint64_t device : exceeded_disks()) make_room(device);
-                         });
+    parts_.disposal.add([] {},
+                        [this] {
+                          making_room_ = false;
+                          if (!parts_.run.running) return;
+                          measure_all();
+                          for (const uint64_t device : exceeded_disks()) make_room(device);
+                        });
   }
   if (!held_.empty())
     check_within(std::max<Duration>(kHeldCheck, 5 * held_.size() * kCheckPerHeldFile));
-  else if (parts_.copy_files->bytes() > 0)
+  else if (parts_.copy_files.bytes() > 0)
     check_within(kCopiesCheck);
 }
 
 uint64_t TailBudget::kept_on(uint64_t device) const {
   const auto sum = sums_.find(device);
-  return (sum == sums_.end() ? 0 : sum->second.bytes) + (device == copies_device_ ? parts_.copy_files->bytes() : 0);
+  return (sum == sums_.end() ? 0 : sum->second.bytes) + (device == copies_device_ ? parts_.copy_files.bytes() : 0);
 }
 
 /// By default, the kubelet evicts pods when less than 15 % of a disk is free, so the budget leaves 20 % there. A disk
@@ -213,7 +214,7 @@ void TailBudget::make_room(uint64_t device) {
   const auto copied_here = [&](const Generation& g) { return device == copies_device_ && g.tail.copied.exists(); };
   const auto over = [&] { return exceeds(device, *limits); };
   std::vector<Generation*> oldest_first;
-  parts_.table->each([&](Generation& g) {
+  parts_.table.each([&](Generation& g) {
     if (held_here(g) || copied_here(g)) oldest_first.push_back(&g);
   });
   std::ranges::sort(oldest_first, {}, [](const Generation* g) { return std::pair(g->seen.modified_ns, g->order); });
@@ -224,13 +225,14 @@ void TailBudget::make_room(uint64_t device) {
   for (Generation* const g : oldest_first) {
     const bool is_copying = held_here(*g) && moves(*held_here(*g));
     if (copied_here(*g) && !is_copying && over() && g->readable() && g->seen.verified && !g->seen.unreadable &&
-        parts_.reader->unchanged(*g).value_or(false))
-      parts_.copy_files->clear(*g);
+        parts_.reader.unchanged(*g).value_or(false))
+      parts_.copy_files.clear(*g);
   }
   for (Generation* const g : oldest_first) {
     if (const Held* const held = held_here(*g); held && over()) {
       if (moves(*held) && kept_on(device) <= limits->peak) continue;
-      log_warn("deleted_log_given_up", {{"path", parts_.path(*g)}, {"bytes", g->size - first_uncopied(*g)}});
+      log_warn("deleted_log_given_up",
+               {{"path", source_path(parts_.options, *g)}, {"bytes", g->size - first_uncopied(*g)}});
       close_held(*g);
     }
     while (copied_here(*g) && over()) give_up_first_part(*g);
@@ -240,11 +242,11 @@ void TailBudget::make_room(uint64_t device) {
 }
 
 void TailBudget::close_if_copied(Generation& g) {
-  if (const auto stat = g.open.file->stat()) parts_.table->grown(g, stat->size);
+  if (const auto stat = g.open.file->stat()) parts_.table.grown(g, stat->size);
   if (g.size - first_uncopied(g) > limits::kBlockBytesMax) return;
   g.final_size = g.size;
-  parts_.table->wake(g);
-  parts_.copier->copy_now(g);
+  parts_.table.wake(g);
+  parts_.copier.copy_now(g);
   if (first_uncopied(g) == g.size) close_held(g);
 }
 
@@ -255,15 +257,15 @@ void TailBudget::close_held(Generation& g) {
   sum.bytes -= held.bytes;
   if (moves(held)) sum.moving -= std::min(sum.moving, held.bytes);
   sum.moving = std::min(sum.moving, sum.bytes);
-  parts_.table->end(g);
+  parts_.table.end(g);
 }
 
 /// While later parts remain, a target finds a gap in the place of this one, and counts it then.
 void TailBudget::give_up_first_part(Generation& g) {
   const TailCopy::Part part = g.tail.copied.parts.front();
-  log_warn("tail_copy_given_up", {{"path", parts_.path(g)}, {"bytes", part.last - part.first}});
-  parts_.copy_files->remove_first(g);
-  if (!g.tail.copied.exists() && !g.readable()) parts_.table->end_without_copy(g, part.last);
+  log_warn("tail_copy_given_up", {{"path", source_path(parts_.options, g)}, {"bytes", part.last - part.first}});
+  parts_.copy_files.remove_first(g);
+  if (!g.tail.copied.exists() && !g.readable()) parts_.table.end_without_copy(g, part.last);
 }
 
 }  // namespace ph::agent

@@ -14,13 +14,31 @@
 #include <string>
 #include <vector>
 
+#include "service/agent/agent_run.h"
 #include "service/agent/generation_table.h"
 
 namespace ph::agent {
 
+class Disposal;
+class SourceReader;
+class TailCopier;
+class TailCopyFiles;
+
 class TailBudget {
  public:
-  TailBudget(Parts& parts, port::Files& files);
+  struct Parts {
+    const AgentOptions& options;
+    const AgentRun& run;
+    port::Loop& loop;
+    TailStats& tail_stats;
+    GenerationTable& table;
+    SourceReader& reader;
+    Disposal& disposal;
+    TailCopyFiles& copy_files;
+    TailCopier& copier;
+  };
+
+  TailBudget(const Parts& parts, port::Files& files);
 
   /// Begins to watch the copies of the previous run.
   void start();
@@ -69,7 +87,7 @@ class TailBudget {
   void close_held(Generation& g);
   void give_up_first_part(Generation& g);
 
-  Parts& parts_;
+  const Parts parts_;
   port::Files& files_;
   const bool kubernetes_;
   std::unique_ptr<port::Timer> timer_;

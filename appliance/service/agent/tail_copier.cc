@@ -13,6 +13,7 @@
 #include "service/agent/reserved_positions.h"
 #include "service/agent/retirement.h"
 #include "service/agent/scan.h"
+#include "service/agent/source_options.h"
 #include "service/agent/tail_copy_files.h"
 
 namespace ph::agent {
@@ -66,7 +67,7 @@ std::vector<uint32_t> checkpoints_of(const Generation& g, const event::RecordBlo
 }  // namespace
 
 void TailCopier::watch(Generation& g) {
-  if (!parts_.tails(g) && !g.tail.copied.exists()) return;
+  if (!is_tailed(parts_.options, g) && !g.tail.copied.exists()) return;
   watched_.try_emplace(g.id, Watched{g.size, parts_.loop.now()});
   awake_.insert(g.id);
   if (!round_timer_->pending()) round_timer_->start(kCopyRound, [this] { round(); });
@@ -78,10 +79,10 @@ void TailCopier::hurry(Generation& g) {
 
 void TailCopier::copy_now(Generation& g) {
   const auto it = watched_.find(g.id);
-  if (it == watched_.end() || !parts_.running || !lines_wait(g) || caught_up(g)) return;
+  if (it == watched_.end() || !parts_.run.running || !lines_wait(g) || caught_up(g)) return;
   if (!refusal_ || g.state == GenerationState::draining) {
     Cursor& c = place_cursor(g, it->second);
-    const SourceReader::Outcome outcome = parts_.reader->read(c, limits::kBlockBytesMax);
+    const SourceReader::Outcome outcome = parts_.reader.read(c, limits::kBlockBytesMax);
     if (outcome.read) (void)advance(g, c, outcome);  // after a failure, the next turn reports it
   }
   enqueue(g, it->second);
@@ -101,7 +102,7 @@ void TailCopier::round() {
     last_woken_ = (next == watched_.end() ? watched_.begin() : next)->first;
     awake_.insert(last_woken_);
   }
-  if (parts_.running)
+  if (parts_.run.running)
     for (const StreamId id : std::vector(awake_.begin(), awake_.end())) examine(id);
   turn();
   if (!watched_.empty()) round_timer_->start(kCopyRound, [this] { round(); });
@@ -109,14 +110,14 @@ void TailCopier::round() {
 
 void TailCopier::examine(StreamId id) {
   Watched& watched = watched_.at(id);
-  Generation* const g = parts_.table->find(id);
+  Generation* const g = parts_.table.find(id);
   if (g) release(*g);
-  const bool waits = g && parts_.tails(*g) && lines_wait(*g);
+  const bool waits = g && is_tailed(parts_.options, *g) && lines_wait(*g);
   if (!waits) watched.size = 0;
   const bool lagging = waits && lags(*g, watched);
   if (lagging) {
     for (const auto& c : g->cursors)
-      if (ignored_for(*c) >= kCopyRound && pause_positions(*c)) parts_.ledger->touch(*c);
+      if (ignored_for(*c) >= kCopyRound && pause_positions(*c)) parts_.ledger.touch(*c);
     note_size(*g);
     enqueue(*g, watched);
   }
@@ -143,7 +144,7 @@ bool TailCopier::lags(const Generation& g, Watched& watched) const {
 
 void TailCopier::release_all() {
   for (const auto& [id, watched] : watched_)
-    if (Generation* const g = parts_.table->find(id)) release(*g);
+    if (Generation* const g = parts_.table.find(id)) release(*g);
 }
 
 /// Only stored cursors count, because a crash takes the others back.
@@ -151,12 +152,12 @@ void TailCopier::release(Generation& g) {
   while (g.tail.copied.exists()) {
     const uint64_t end = g.tail.copied.parts.front().last;
     const auto needs = [&](const auto& c) {
-      return delivery_of(*c).first_needed() < end || !parts_.ledger->released_at(*c, end);
+      return delivery_of(*c).first_needed() < end || !parts_.ledger.released_at(*c, end);
     };
     if (std::ranges::any_of(g.cursors, needs) ||
         std::ranges::any_of(g.former, [end](const FormerTarget& f) { return f.settled < end; }))
       return;
-    parts_.copy_files->release(g.id, g.tail.copied, end);
+    parts_.copy_files.release(g.id, g.tail.copied, end);
   }
 }
 
@@ -164,8 +165,8 @@ void TailCopier::release(Generation& g) {
 /// compressed rotation, or else give the number of lost bytes.
 void TailCopier::note_size(Generation& g) {
   if (g.seen.unreadable || std::exchange(g.tail.noted_size, g.size) == g.size) return;
-  if (g.proven < g.size) (void)parts_.reader->unchanged(g);  // the scan handles other content
-  parts_.ledger->touch(g);
+  if (g.proven < g.size) (void)parts_.reader.unchanged(g);  // the scan handles other content
+  parts_.ledger.touch(g);
 }
 
 void TailCopier::enqueue(const Generation& g, Watched& watched) {
@@ -176,8 +177,8 @@ void TailCopier::enqueue(const Generation& g, Watched& watched) {
 }
 
 void TailCopier::turn() {
-  if (!parts_.running) return;
-  TailCopyFiles& files = *parts_.copy_files;
+  if (!parts_.run.running) return;
+  TailCopyFiles& files = parts_.copy_files;
   const Instant until = parts_.loop.exact_now() + kCopyTurn;
   const bool was_refused = std::exchange(refusal_, std::nullopt).has_value();
   while (!queue_.empty() && !refusal_ && files.unsynced_bytes() < kUnsyncedCopyMax) {
@@ -186,7 +187,7 @@ void TailCopier::turn() {
   }
   if (refusal_ && !was_refused) log_error("tail_copies_stopped", {{"error", refusal_->to_string()}});
   if (files.unsynced_bytes() == 0 || std::exchange(syncing_, true)) return;
-  parts_.ledger->when_durable([] {});  // a start deletes the copy of a generation without a record
+  parts_.ledger.when_durable([] {});  // a start deletes the copy of a generation without a record
   files.sync([this] {
     syncing_ = false;
     turn();
@@ -198,7 +199,7 @@ void TailCopier::copy_next() {
   const StreamId id = queue_.front();
   queue_.pop_front();
   Watched& watched = watched_.at(id);
-  Generation* const g = parts_.table->find(id);
+  Generation* const g = parts_.table.find(id);
   const bool due = g && lines_wait(*g) && !caught_up(*g);
   const Result<bool> more = due ? copy_block(*g, place_cursor(*g, watched)) : false;
   if (!more) refusal_ = more.error();
@@ -206,12 +207,12 @@ void TailCopier::copy_next() {
   if (watched.queued)
     !more || g->state == GenerationState::draining ? queue_.push_front(id) : queue_.push_back(id);
   else if (g)
-    parts_.retirement->consider(*g);
+    parts_.retirement.consider(*g);
 }
 
 Cursor& TailCopier::place_cursor(Generation& g, Watched& watched) {
   // Frames ascend, so the copy begins anew. The file must be there to replace it.
-  if (copy_begins_late(g) && parts_.reader->unchanged(g).value_or(false)) parts_.copy_files->clear(g);
+  if (copy_begins_late(g) && parts_.reader.unchanged(g).value_or(false)) parts_.copy_files.clear(g);
   const uint64_t from = std::max(needed_from(g), g.tail.copied.end());
   if (watched.cursor && watched.cursor->read == from) return *watched.cursor;
   watched.cursor = std::make_unique<Cursor>();
@@ -229,11 +230,11 @@ Cursor& TailCopier::place_cursor(Generation& g, Watched& watched) {
 /// Returns true if the file may have more lines.
 Result<bool> TailCopier::copy_block(Generation& g, Cursor& c) {
   using NoData = SourceReader::NoData;
-  const SourceReader::Outcome outcome = parts_.reader->read(c, limits::kBlockBytesMax);
+  const SourceReader::Outcome outcome = parts_.reader.read(c, limits::kBlockBytesMax);
   if (!outcome.read && outcome.no_data != NoData::hole) {
     if (outcome.no_data == NoData::no_line && !outcome.again) c.stalled = g.size;
-    if (outcome.no_data == NoData::replaced) parts_.scanner->replaced(g, outcome.stat);
-    if (outcome.no_data == NoData::unavailable) parts_.scanner->lost(g);
+    if (outcome.no_data == NoData::replaced) parts_.scanner.replaced(g, outcome.stat);
+    if (outcome.no_data == NoData::unavailable) parts_.scanner.lost(g);
     return false;
   }
   PH_TRY(advance(g, c, outcome));
@@ -242,24 +243,24 @@ Result<bool> TailCopier::copy_block(Generation& g, Cursor& c) {
 
 Result<> TailCopier::advance(Generation& g, Cursor& c, const SourceReader::Outcome& outcome) {
   PH_TRY(store(g, c, outcome));
-  mark_before_unsynced(parts_, c, g.tail.copied.end());
+  mark_before_unsynced(parts_.ledger, c, g.tail.copied.end());
   c.read = g.tail.copied.end();
   c.read_window = g.tail.copied.window;
   c.in_oversize = outcome.read && outcome.read->in_oversize;
   c.events.parts_before = outcome.read && outcome.read->parts_before;
   c.events.split_since.reset();
-  parts_.ledger->touch(g);
+  parts_.ledger.touch(g);
   return {};
 }
 
 Result<> TailCopier::store(Generation& g, const Cursor& c, const SourceReader::Outcome& outcome) {
-  CopyFrame frame{.block = {g.category, parts_.node, g.id, c.read, parts_.reader->head_of(c, {}).accepted_at}};
+  CopyFrame frame{.block = {g.category, parts_.run.node, g.id, c.read, parts_.reader.head_of(c, {}).accepted_at}};
   if (g.settings.conversion)
     for (const filter::Rule& rule : g.settings.conversion->rules.filters) frame.filters.push_back(filter_id(rule));
   auto& records = frame.block.records;
   if (!outcome.read) {
     records = {{.kind = event::RecordKind::gap, .span = outcome.hole_end - c.read, .bytes = event::kPassedOver}};
-    return parts_.copy_files->append(g, frame);
+    return parts_.copy_files.append(g, frame);
   }
   frame.in_oversize = outcome.read->in_oversize;
   frame.window = outcome.read->window;
@@ -270,7 +271,7 @@ Result<> TailCopier::store(Generation& g, const Cursor& c, const SourceReader::O
     records.front().kind = event::RecordKind::refused;
     records.front().bytes = line.substr(0, line.size() - 1);
   }
-  return parts_.copy_files->append(g, frame);
+  return parts_.copy_files.append(g, frame);
 }
 
 void TailCopier::stop(port::Task done) {
@@ -278,21 +279,21 @@ void TailCopier::stop(port::Task done) {
   refusal_.reset();
   for (auto& [id, watched] : watched_) watched.queued = false;
   for (auto& [id, watched] : watched_) {
-    Generation* const g = parts_.table->find(id);
-    if (!g || !parts_.tails(*g) || !lines_wait(*g)) continue;
+    Generation* const g = parts_.table.find(id);
+    if (!g || !is_tailed(parts_.options, *g) || !lines_wait(*g)) continue;
     note_size(*g);
     if (!g->in_archive()) enqueue(*g, watched);
   }
   // Deleted files are first in the queue, and have no time limit.
   const Instant until = parts_.loop.exact_now() + kCopyAtStop;
   while (!queue_.empty() && !refusal_) {
-    const Generation& next = *parts_.table->find(queue_.front());
+    const Generation& next = *parts_.table.find(queue_.front());
     if (next.state != GenerationState::draining && parts_.loop.exact_now() >= until) break;
     copy_next();
   }
   round_timer_->cancel();
   turn_timer_->cancel();
-  parts_.copy_files->sync(std::move(done));
+  parts_.copy_files.sync(std::move(done));
 }
 
 void TailCopier::add_alarms(std::vector<AgentAlarm>& to) const {

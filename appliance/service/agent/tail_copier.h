@@ -12,14 +12,32 @@
 #include <set>
 #include <vector>
 
+#include "service/agent/agent_run.h"
 #include "service/agent/generation_table.h"
 #include "service/agent/source_reader.h"
 
 namespace ph::agent {
 
+class Ledger;
+class Retirement;
+class Scanner;
+class TailCopyFiles;
+
 class TailCopier {
  public:
-  explicit TailCopier(Parts& parts)
+  struct Parts {
+    const AgentOptions& options;
+    const AgentRun& run;
+    port::Loop& loop;
+    GenerationTable& table;
+    Ledger& ledger;
+    SourceReader& reader;
+    Retirement& retirement;
+    TailCopyFiles& copy_files;
+    Scanner& scanner;
+  };
+
+  explicit TailCopier(const Parts& parts)
       : parts_(parts), round_timer_(parts.loop.make_timer()), turn_timer_(parts.loop.make_timer()) {}
 
   /// Watches a generation until no line of it waits and its copy is deleted.
@@ -61,7 +79,7 @@ class TailCopier {
   Result<> advance(Generation& g, Cursor& c, const SourceReader::Outcome& outcome);
   Result<> store(Generation& g, const Cursor& c, const SourceReader::Outcome& outcome);
 
-  Parts& parts_;
+  const Parts parts_;
   std::unique_ptr<port::Timer> round_timer_;
   std::unique_ptr<port::Timer> turn_timer_;
   std::map<const AgentSource*, Instant> offered_;

@@ -91,7 +91,7 @@ Result<std::map<StreamId, TailCopy>> TailCopyFiles::load() {
     StreamId generation;
     uint64_t first = 0;
     if (name.size() != 2 * kNameDigits + 1 || !parse_name_number(name.substr(0, kNameDigits), generation.value) ||
-        !parse_name_number(name.substr(kNameDigits + 1), first) || parts_.last_run.of_other_parts.contains(generation))
+        !parse_name_number(name.substr(kNameDigits + 1), first) || parts_.run.last.of_other_parts.contains(generation))
       continue;
     PH_ASSIGN(const auto stat, files_.stat(path(generation, first)));
     if (!stat) continue;
@@ -173,8 +173,8 @@ void TailCopyFiles::release(StreamId generation, TailCopy& copy, uint64_t positi
   auto part = copy.parts.begin();
   for (; part != copy.parts.end() && part->last <= position; ++part) {
     auto gone = std::make_shared<Result<>>();
-    parts_.disposal->add([gone, &files = files_, name = path(generation, part->first)] { *gone = files.unlink(name); },
-                         [this, gone, bytes = part->bytes] { count_unlink(*gone, bytes); });
+    parts_.disposal.add([gone, &files = files_, name = path(generation, part->first)] { *gone = files.unlink(name); },
+                        [this, gone, bytes = part->bytes] { count_unlink(*gone, bytes); });
   }
   copy.parts.erase(copy.parts.begin(), part);
   if (copy.parts.empty()) copy.window = {};
@@ -210,7 +210,7 @@ void TailCopyFiles::sync(port::Task done) {
        directory = parts_.options.tail.directory] {
         *outcome = paths.size() > kSingleSyncsMax ? all->sync() : sync_parts(files, paths, directory);
       },
-      [this, alive = parts_.alive, outcome, done = std::move(done)]() mutable {
+      [this, alive = parts_.run.alive, outcome, done = std::move(done)]() mutable {
         if (!*alive) return;
         if (!*outcome) {
           ++parts_.tail_stats.tail_copy_failures;

@@ -13,14 +13,36 @@
 #include <string>
 
 #include "core/agent/copy_frame.h"
+#include "service/agent/agent_run.h"
 #include "service/agent/generation_table.h"
 #include "service/agent/tail_budget.h"
 
 namespace ph::agent {
 
+class Disposal;
+class SourceReader;
+class TailCopier;
+
 class TailCopyFiles {
  public:
-  TailCopyFiles(Parts& parts, port::Files& files) : parts_(parts), files_(files), budget_(parts, files) {}
+  struct Parts {
+    const AgentOptions& options;
+    const AgentRun& run;
+    port::Loop& loop;
+    port::DiskQueue& disk;
+    TailStats& tail_stats;
+    GenerationTable& table;
+    SourceReader& reader;
+    Disposal& disposal;
+    TailCopier& copier;
+  };
+
+  TailCopyFiles(const Parts& parts, port::Files& files)
+      : parts_(parts),
+        files_(files),
+        budget_({parts.options, parts.run, parts.loop, parts.tail_stats, parts.table, parts.reader, parts.disposal,
+                 *this, parts.copier},
+                files) {}
 
   /// The limit that the copies share with deleted files.
   TailBudget& budget() { return budget_; }
@@ -60,7 +82,7 @@ class TailCopyFiles {
   void count_unlink(const Result<>& outcome, uint64_t bytes);
   Result<> admit(const Generation& g, uint64_t growth);
 
-  Parts& parts_;
+  const Parts parts_;
   port::Files& files_;
   TailBudget budget_;
   std::shared_ptr<port::FileSystem> file_system_;  // null until the first frame

@@ -6,6 +6,7 @@
 #include "codec/event/original_text.h"
 #include "codec/event/passed_over.h"
 #include "service/agent/conversions.h"
+#include "service/agent/source_options.h"
 
 namespace ph::agent {
 namespace {
@@ -27,11 +28,12 @@ filter::Filter::Outcome filter_record(const event::Record& record, const filter:
 }  // namespace
 
 SourceReader::Outcome TailCopyReader::read(Cursor& c, size_t bytes_max) {
-  Filling batch{RecordPacker(parts_.reader->head_of(c, {})), Conversions::at_read(c),
+  Filling batch{RecordPacker(parts_.reader.head_of(c, {})), Conversions::at_read(c),
                 std::clamp(bytes_max, SourceReader::kReadMin, limits::kBlockBytesMax)};
   if (const auto filled = fill(c, batch); !filled) {
     ++parts_.tail_stats.tail_copy_failures;
-    log_warn("tail_copy_not_read", {{"path", parts_.path(*c.generation)}, {"error", filled.error().to_string()}});
+    log_warn("tail_copy_not_read",
+             {{"path", source_path(parts_.options, *c.generation)}, {"error", filled.error().to_string()}});
   }
   PackedEvents events = std::move(batch.packer).finish();
   if (events.source_bytes == 0) return {.again = 1s};
@@ -48,7 +50,7 @@ port::Content TailCopyReader::compare(const Cursor& c, uint64_t end, uint32_t fi
   const Generation& g = *c.generation;
   if (c.settled >= g.tail.copied.end()) return port::Content::unknown;
   CopyPlace hint;
-  const auto found = parts_.copy_files->find(g, end - 1, hint).value_or(std::nullopt);
+  const auto found = parts_.copy_files.find(g, end - 1, hint).value_or(std::nullopt);
   CursorFingerprint window = found ? found->frame.window : CursorFingerprint{};
   for (uint64_t i = 0, last = found ? found->frame.block.first : 0; found && i < found->frame.checkpoints.size(); ++i) {
     last += found->frame.block.records[i].span;
@@ -69,11 +71,11 @@ Result<> TailCopyReader::fill(Cursor& c, Filling& batch) {
   const Generation& g = *c.generation;
   for (bool more = true; more && batch.packer.position() < g.tail.copied.end();) {
     const uint64_t position = batch.packer.position();
-    PH_ASSIGN(const auto found, parts_.copy_files->find(g, position, c.events.copy_place));
+    PH_ASSIGN(const auto found, parts_.copy_files.find(g, position, c.events.copy_place));
     const uint64_t intact = found ? found->frame.block.first : g.tail.copied.end();
     if (intact > position) {
       if (position > c.read || g.readable()) break;  // an unreadable file may return
-      log_error("tail_copy_incomplete", {{"path", parts_.path(g)}, {"from", position}, {"to", intact}});
+      log_error("tail_copy_incomplete", {{"path", source_path(parts_.options, g)}, {"from", position}, {"to", intact}});
       batch.packer.add({.kind = event::RecordKind::gap, .bytes = event::kPassedOver}, {}, intact,
                        parts_.loop.wall_now());
       batch.read.lost_bytes = intact - position;
@@ -110,7 +112,7 @@ Result<bool> TailCopyReader::add_frame(const Cursor& c, const CopyFrame& frame, 
     if (outcome.dropped_by) record.kind = RecordKind::filtered;
     if (outcome.masked) record.bytes = *outcome.masked;
     if (record.kind == RecordKind::refused) {
-      event::Block letter = parts_.reader->head_of(c, {.truncated = true, .events = 1});
+      event::Block letter = parts_.reader.head_of(c, {.truncated = true, .events = 1});
       letter.id.last = last;
       letter.payload = Slice(std::string(record.bytes) + "\n");
       batch.read.dead_letter = Slice(event::encode(letter));
@@ -150,7 +152,7 @@ Result<filter::Filter::Outcome> TailCopyReader::filter_piece(const Cursor& c, co
   std::string line;
   const size_t context = std::max<size_t>(parts_.options.line_max.value, filter::Filter::kContextBytes);
   for (uint64_t at = frame.block.first; line.size() < context;) {
-    PH_ASSIGN(const auto before, parts_.copy_files->find(*c.generation, at - 1, hint));
+    PH_ASSIGN(const auto before, parts_.copy_files.find(*c.generation, at - 1, hint));
     if (!before || !before->frame.in_oversize || before->frame.window.end != at) break;
     line.insert(0, before->frame.block.records.back().bytes);
     at = before->frame.block.first;
@@ -158,7 +160,7 @@ Result<filter::Filter::Outcome> TailCopyReader::filter_piece(const Cursor& c, co
   const size_t first = line.size(), last = line.append(frame.block.records.front().bytes).size();
   bool open = frame.in_oversize;
   for (uint64_t at = frame.window.end; open && line.size() - last < context;) {
-    PH_ASSIGN(const auto after, parts_.copy_files->find(*c.generation, at, hint));
+    PH_ASSIGN(const auto after, parts_.copy_files.find(*c.generation, at, hint));
     if (!after || after->frame.block.first != at || after->frame.window.end <= at) break;
     line.append(after->frame.block.records.front().bytes);
     open = after->frame.in_oversize;

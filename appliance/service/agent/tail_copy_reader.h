@@ -14,7 +14,16 @@ namespace ph::agent {
 
 class TailCopyReader {
  public:
-  explicit TailCopyReader(Parts& parts) : parts_(parts) {}
+  struct Parts {
+    const AgentOptions& options;
+    port::Loop& loop;
+    AgentStats& stats;
+    TailStats& tail_stats;
+    SourceReader& reader;
+    TailCopyFiles& copy_files;
+  };
+
+  explicit TailCopyReader(const Parts& parts) : parts_(parts) {}
 
   /// Like SourceReader::read(). Requires reads_copy(c). Damaged frames become a gap with Read::lost_bytes.
   SourceReader::Outcome read(Cursor& c, size_t bytes_max);
@@ -34,7 +43,7 @@ class TailCopyReader {
   const filter::Filter* later_filters(const Conversion* conversion, const std::vector<uint64_t>& applied);
   Result<filter::Filter::Outcome> filter_piece(const Cursor& c, const CopyFrame& frame, const filter::Filter& filter);
 
-  Parts& parts_;
+  const Parts parts_;
   /// One entry for each pair of configurations that has made and reads a copy.
   std::map<std::pair<uint64_t, std::vector<uint64_t>>, std::shared_ptr<const filter::Filter>> filters_;
 };

@@ -1,5 +1,7 @@
 #include "service/agent/tree_selection.h"
 
+#include "service/agent/source_options.h"
+
 #include <algorithm>
 
 #include "core/settings/paths.h"
@@ -23,7 +25,7 @@ std::string certain_original(std::string_view name) {
 }  // namespace
 
 Result<> TreeSelection::load() {
-  for (const Tree& tree : parts_.options.directories) {
+  for (const Tree& tree : options_.directories) {
     auto rule = TreeRule::make(tree);
     if (!rule)
       return fail("agent.bad_pattern", tree.dir + ": " + std::string(rule.error().key) + " " + rule.error().message);
@@ -33,8 +35,8 @@ Result<> TreeSelection::load() {
 }
 
 std::string_view TreeSelection::directory_fault(const std::string& directory) const {
-  const size_t index = *tree_of(parts_.options.directories, directory);
-  const std::string_view below = *path_below(parts_.options.directories[index].dir, directory);
+  const size_t index = *tree_of(options_.directories, directory);
+  const std::string_view below = *path_below(options_.directories[index].dir, directory);
   if (below.empty()) return {};
   if (directory[directory.rfind('/') + 1] == '.') return "a directory whose name begins with a dot";
   if (static_cast<size_t>(std::ranges::count(below, '/')) >= kDepthMax) return "a directory at a depth of more than 16";
@@ -44,12 +46,11 @@ std::string_view TreeSelection::directory_fault(const std::string& directory) co
 std::expected<TreeSelection::Selected, std::string_view> TreeSelection::by_path(const std::string& directory,
                                                                                 const std::string& name,
                                                                                 std::string_view original) const {
-  const auto index = tree_of(parts_.options.directories, directory);
+  const auto index = tree_of(options_.directories, directory);
   if (!index) return std::unexpected("");
-  auto category =
-      rules_[*index].category_of(*path_below(parts_.options.directories[*index].dir, directory), name, original);
+  auto category = rules_[*index].category_of(*path_below(options_.directories[*index].dir, directory), name, original);
   if (!category) return std::unexpected(category.error());
-  return Selected{std::move(*category), parts_.path(directory, original)};
+  return Selected{std::move(*category), source_path(options_, directory, original)};
 }
 
 std::expected<TreeSelection::Selected, std::string_view> TreeSelection::select(const std::string& directory,
@@ -69,19 +70,19 @@ std::expected<TreeSelection::Selected, std::string_view> TreeSelection::select(c
 std::expected<std::string, std::string> TreeSelection::step(const std::string& path, const port::FileStat& stat,
                                                             Link& link) const {
   constexpr uint32_t kSharedWrite = 0022;
-  const auto opened = parts_.tree.directory(parent_path(path));
+  const auto opened = tree_.directory(parent_path(path));
   const auto around = opened ? (*opened)->stat() : std::unexpected(opened.error());
-  const auto text = around ? parts_.tree.link_text(path) : std::unexpected(around.error());
+  const auto text = around ? tree_.link_text(path) : std::unexpected(around.error());
   if (!text) return std::unexpected(text.error().to_string());
-  if (!parts_.tree.privileged(stat.owner)) {
+  if (!tree_.privileged(stat.owner)) {
     if (link.owner.value_or(stat.owner) != stat.owner)
       return std::unexpected("a chain of symbolic links of different users");
     link.owner = stat.owner;
-  } else if (!parts_.tree.privileged(around->owner) || (around->mode & kSharedWrite) != 0) {
+  } else if (!tree_.privileged(around->owner) || (around->mode & kSharedWrite) != 0) {
     return std::unexpected("a symbolic link of root in a directory that other users can change");
   }
   std::string target = settings::plain_path(text->starts_with('/') ? *text : parent_path(path) + "/" + *text);
-  if (parts_.tree.contains(parent_path(target))) return target;
+  if (tree_.contains(parent_path(target))) return target;
   return std::unexpected("a symbolic link to " + target +
                          ", which lies in no `dir` or `links_into` of [[agent.directory]]");
 }
@@ -90,10 +91,10 @@ std::expected<std::string, std::string> TreeSelection::follow(const std::string&
   auto selected = by_path(directory, name, certain_original(name));
   if (!selected) return std::unexpected("a symbolic link; " + std::string(selected.error()));
   Link link{std::move(*selected)};
-  std::string path = parts_.path(directory, name);
+  std::string path = source_path(options_, directory, name);
   for (size_t steps = 0; steps <= kChainMax; ++steps) {
     const std::string at = parent_path(path), last = path.substr(at.size() + 1);
-    const auto stat = parts_.tree.stat(at, last);
+    const auto stat = tree_.stat(at, last);
     if (!stat) return std::unexpected(stat.error().to_string());
     if (*stat && (*stat)->kind == port::FileKind::symlink) {
       auto next = step(path, **stat, link);

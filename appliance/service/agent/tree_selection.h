@@ -24,12 +24,12 @@ class TreeSelection {
   static constexpr size_t kDepthMax = 16;
   static constexpr size_t kChainMax = 8;  // links from the first one to the file
 
-  explicit TreeSelection(Parts& parts) : parts_(parts) {}
+  TreeSelection(const AgentOptions& options, const SourceTree& tree) : options_(options), tree_(tree) {}
   /// Errors: agent.bad_pattern.
   Result<> load();
 
   /// Returns true if the directory lies in a tree. Other directories are read only through links.
-  bool lists(const std::string& directory) const { return tree_of(parts_.options.directories, directory).has_value(); }
+  bool lists(const std::string& directory) const { return tree_of(options_.directories, directory).has_value(); }
   /// Returns why a directory of a tree is not entered; empty if it is.
   std::string_view directory_fault(const std::string& directory) const;
 
@@ -58,7 +58,8 @@ class TreeSelection {
                                                     std::string_view original) const;
   std::expected<std::string, std::string> step(const std::string& path, const port::FileStat& stat, Link& link) const;
 
-  Parts& parts_;
+  const AgentOptions& options_;
+  const SourceTree& tree_;
   std::vector<TreeRule> rules_;  // in the order of the trees
   std::map<std::pair<std::string, std::string>, Link>
       links_;  // by directory and name of the target, without a rotation

@@ -53,9 +53,9 @@ void WaitingLines::removed(const Cursor& c) {
 }
 
 WaitingLines::Sum WaitingLines::sum() const {
-  if (!of_others_ || parts_.loop.now() >= valid_until_) {
+  if (!of_others_ || loop_.now() >= valid_until_) {
     of_others_ = Sum{};
-    valid_until_ = parts_.loop.now();
+    valid_until_ = loop_.now();
     streams_.each([this](const Cursor& c) {
       if (active_.contains(&c)) return;
       add_cursor(*of_others_, c);
@@ -64,7 +64,7 @@ WaitingLines::Sum WaitingLines::sum() const {
   }
   Sum out = *of_others_;
   for (const Cursor* c : active_) add_cursor(out, *c);
-  parts_.backlogs->each(&source_, [&out](const std::string& category, const Backlogs::Sum& files) {
+  backlogs_.each(&source_, [&out](const std::string& category, const Backlogs::Sum& files) {
     if (files.bytes == 0) return;
     out.unread_bytes += files.bytes;
     out.by_category[category].second += files.bytes;

@@ -13,6 +13,8 @@
 
 namespace ph::agent {
 
+class Backlogs;
+
 class WaitingLines {
  public:
   struct Sum {
@@ -22,8 +24,8 @@ class WaitingLines {
     std::map<std::string, std::pair<uint64_t, uint64_t>> by_category;  // events in flight, and bytes that can be read
   };
 
-  WaitingLines(const Parts& parts, const AgentSource& source, const CursorStreams& streams)
-      : parts_(parts), source_(source), streams_(streams) {}
+  WaitingLines(port::Loop& loop, Backlogs& backlogs, const AgentSource& source, const CursorStreams& streams)
+      : loop_(loop), backlogs_(backlogs), source_(source), streams_(streams) {}
 
   void added(const Cursor& c);
   void changed(const Cursor& c);
@@ -32,7 +34,8 @@ class WaitingLines {
   Sum sum() const;
 
  private:
-  const Parts& parts_;
+  port::Loop& loop_;
+  Backlogs& backlogs_;
   const AgentSource& source_;
   const CursorStreams& streams_;
   std::unordered_set<const Cursor*> active_;  // changed recently
