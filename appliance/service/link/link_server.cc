@@ -11,8 +11,10 @@
 #include "codec/link/delta.h"
 #include "codec/link/statement.h"
 #include "core/security/peer_network.h"
+#include "service/link/ack_sender.h"
 #include "service/link/command_outlet.h"
 #include "service/link/handshake.h"
+#include "service/link/interest_sender.h"
 #include "service/link/report_intake.h"
 #include "service/link/request_intake.h"
 #include "service/link/sender_clock.h"
@@ -39,7 +41,6 @@ size_t size_of(const link::Resumed::Stream& s) {
 
 }  // namespace
 
-// Large class: one protocol state machine.
 /// A connection of a sender. It lives until the connection is closed and all of its events in memory are released,
 /// because these must be counted.
 class LinkServer::Session : public port::ConnectionHandler,
@@ -160,13 +161,7 @@ class LinkServer::Session : public port::ConnectionHandler,
   // --- IntakeClient
   void acknowledge(StreamId stream, const link::Ack& ack) override {
     if (detached_) return;
-    link::Ack& pending = acks_[stream];
-    pending.stream = stream;
-    pending.accepted.insert(pending.accepted.end(), ack.accepted.begin(), ack.accepted.end());
-    pending.far.insert(pending.far.end(), ack.far.begin(), ack.far.end());
-    pending.duplicates += ack.duplicates;
-    pending.rejects.insert(pending.rejects.end(), ack.rejects.begin(), ack.rejects.end());
-    pending.staged.insert(pending.staged.end(), ack.staged.begin(), ack.staged.end());
+    acks_.add(stream, ack);
     schedule_flush();
   }
   void hold(StreamId stream, std::string_view reason) override {
@@ -215,7 +210,7 @@ class LinkServer::Session : public port::ConnectionHandler,
     if (closing_ || (got_.hello && peers && peers->revision() != rules_revision_ && !keeps_node_id())) return;
     if (reports_.misses_tallies(hello_)) return end("its rights have changed");
     if (commands_) commands_->tick();
-    if (std::exchange(interest_.due, false)) send_interest();
+    if (interest_.take_due()) send_interest();
     if (got_.hello) reports_.note_input(hello_, last_input_);
     if (const auto limits = got_.hello ? reports_.new_limits(hello_) : std::nullopt) send(*limits);
     const bool verified = !connection_->peer().certificate_name.empty();
@@ -238,34 +233,7 @@ class LinkServer::Session : public port::ConnectionHandler,
   }
   /// Sends the changes of the filters since the last INTEREST.
   void send_interest() {
-    if (closing_ || !got_.hello || !interest_.asked) return;
-    if (connection_->answers_full()) {  // the next tick sends the changes that are left then
-      interest_.due = true;
-      return;
-    }
-    LocalInterest::Filters now = server_.options_.local_interest->filters_for(
-        std::string(event::NodeMark(hello_.node, hello_.name).text()), *interest_.asked);
-    if (!now || now == interest_.sent) return;
-    link::Interest frame{.reset = !interest_.sent};
-    if (frame.reset) frame.categories = {interest_.asked->begin(), interest_.asked->end()};
-    size_t bytes = 0;
-    const auto add = [&](std::vector<link::Interest::Entry>& to, const link::Interest::Entry& entry) {
-      to.push_back(entry);
-      bytes += entry.filter.size() + 64;
-      if (bytes < kInterestFrameBytes) return;
-      frame.more = true;
-      send(frame);
-      frame = {};
-      bytes = 0;
-    };
-    for (const auto& e : *now)
-      if (!interest_.sent || !interest_.sent->contains(e)) add(frame.added, e);
-    if (interest_.sent)
-      for (const auto& e : *interest_.sent)
-        if (!now->contains(e)) add(frame.removed, e);
-    frame.more = false;
-    send(frame);
-    interest_.sent = std::move(now);
+    if (ready()) interest_.send_changes(hello_, *connection_);
   }
   /// Returns false if the sender cannot get the frame.
   bool send_compare(const std::string& body) {
@@ -290,8 +258,7 @@ class LinkServer::Session : public port::ConnectionHandler,
   /// One ACK a stream and at most one CREDIT a turn.
   void flush() {
     if (closing_ || !got_.hello) return;
-    for (auto& [stream, ack] : acks_) send_ack(ack);
-    acks_.clear();
+    acks_.flush(hello_.node, target_);
     if (const auto credit = memory_->grant(account_, account_.consumed, server_.loop_.now()))
       send(link::Credit{*credit});
   }
@@ -344,29 +311,6 @@ class LinkServer::Session : public port::ConnectionHandler,
     connection_->answer(link::encode(frame).head);  // only EVENTS have a body, and this side sends none
   }
 
-  /// Sends as many frames as the lists need: a peer decides how many ranges there are. Rejects come before the accepted
-  /// ranges that include them, because the sender counts accepted events as delivered unless they are rejected.
-  void send_ack(link::Ack& ack) {
-    const auto in_parts = [&](auto list, size_t left = kAckEntries) {
-      while ((ack.*list).size() > left) {
-        link::Ack part;
-        part.stream = ack.stream;
-        const auto from = (ack.*list).end() - static_cast<std::ptrdiff_t>(std::min((ack.*list).size(), kAckEntries));
-        (part.*list).assign(std::make_move_iterator(from), std::make_move_iterator((ack.*list).end()));
-        (ack.*list).erase(from, (ack.*list).end());
-        part.dead = server_.intake_.debts.letters.within(hello_.node, part.stream, part.far);
-        send(part);
-      }
-    };
-    server_.intake_.debts.unconfirmed.withhold(key(ack.stream), ack.far, nullptr);
-    in_parts(&link::Ack::rejects, ack.accepted.size() > kAckEntries ? 0 : kAckEntries);
-    in_parts(&link::Ack::accepted);
-    in_parts(&link::Ack::far);
-    in_parts(&link::Ack::staged);
-    ack.dead = server_.intake_.debts.letters.within(hello_.node, ack.stream, ack.far);
-    send(ack);
-  }
-
   void protocol_error(const std::string& what) {
     ++server_.stats_.protocol_errors;
     log_warn("link_protocol_error", {{"peer", peer()}, {"node", hello_.name}, {"error", what}});
@@ -400,7 +344,7 @@ class LinkServer::Session : public port::ConnectionHandler,
     } else if (auto* decide = std::get_if<link::Decide>(&frame)) {
       if (server_.staging_) server_.staging_->decide(key(decide->stream), *decide);
     } else if (auto* ask = std::get_if<link::InterestAsk>(&frame)) {
-      on_ask(*ask);
+      interest_.take(*ask) ? send_interest() : protocol_error("INTEREST_ASK for too many categories");
     } else if (auto* report = std::get_if<link::Report>(&frame)) {
       if (!reports_.take(hello_, std::move(*report), last_input_)) ++server_.stats_.reports_refused;
     } else if (auto* announcement = std::get_if<link::Ask>(&frame)) {
@@ -508,16 +452,6 @@ class LinkServer::Session : public port::ConnectionHandler,
     flush();
   }
 
-  void on_ask(const link::InterestAsk& ask) {
-    if (!server_.options_.local_interest) return;
-    if (ask.categories.size() > LocalInterest::kAsksMax) return protocol_error("INTEREST_ASK for too many categories");
-    interest_.asked.emplace();
-    for (const std::string& category : ask.categories)
-      if (event::category_fault(category).empty()) interest_.asked->insert(category);
-    interest_.sent.reset();
-    send_interest();
-  }
-
   /// Responds after all events from older connections are written, so that missing positions are really missing. Until
   /// then nothing more is read, so only one response is in memory.
   void on_resume(const link::Resume& resume) {
@@ -554,8 +488,8 @@ class LinkServer::Session : public port::ConnectionHandler,
       resumed.dead = server_.intake_.debts.letters.within(hello_.node, s.stream, {{s.far, UINT64_MAX}});
       if (server_.staging_) resumed.staged = server_.staging_->staged(key(s.stream));
       if (!resumed.staged.empty()) server_.intake_.attach(key(s.stream), shared_from_this());
-      if (resumed.far.size() > kAckEntries) {
-        const auto rest = resumed.far.begin() + kAckEntries;
+      if (resumed.far.size() > AckSender::kEntriesMax) {
+        const auto rest = resumed.far.begin() + AckSender::kEntriesMax;
         link::Ack& ack = more_far.emplace_back();
         ack.stream = s.stream;
         ack.far.assign(rest, resumed.far.end());
@@ -566,7 +500,7 @@ class LinkServer::Session : public port::ConnectionHandler,
     // The limits for the state of a stream keep a sender that asks for few streams far below this.
     if (bytes > limits::kFrameMax / 2) return protocol_error("RESUME of streams whose answer fits no frame");
     send(answer);
-    for (link::Ack& ack : more_far) send_ack(ack);
+    for (link::Ack& ack : more_far) acks_.send(hello_.node, target_, ack);
     flush();
   }
 
@@ -609,12 +543,8 @@ class LinkServer::Session : public port::ConnectionHandler,
   bool detached_ = false;
   bool flush_posted_ = false;
   bool resuming_ = false;  // a RESUME waits for writes, or other connections get their turn
-  struct {
-    bool due = false;                            // changes wait until the peer has read
-    std::optional<std::set<std::string>> asked;  // categories for which the peer requested filters
-    LocalInterest::Filters sent;                 // the filters that were sent for them
-  } interest_;
-  std::map<StreamId, link::Ack> acks_;
+  InterestSender interest_{server_.options_.local_interest, std::bind_front(&Session::send, this)};
+  AckSender acks_{server_.intake_.debts, std::bind_front(&Session::send, this)};
 };
 
 LinkServer::LinkServer(LinkServerOptions options, port::Loop& loop, port::Network& network, Intake& intake,

@@ -102,9 +102,7 @@ class LinkServer {
   // with TLS, while the threads for handshakes keep up. A new connection takes about 0.5 ms of the loop
   static constexpr size_t kIdleAcceptsASecond = 1000;
   static constexpr Duration kTellAfter = std::chrono::milliseconds(50);  // combines several changes into one frame
-  static constexpr size_t kInterestFrameBytes = 256 * 1024;
-  static constexpr size_t kAckEntries = 4096;    // of each list in one ACK
-  static constexpr Duration kIdleTimeout = 90s;  // after the heartbeat of the sender
+  static constexpr Duration kIdleTimeout = 90s;                          // after the heartbeat of the sender
 
   /// If `staging` is null, strict senders are refused.
   LinkServer(LinkServerOptions options, port::Loop& loop, port::Network& network, Intake& intake, Staging* staging);
