@@ -7,11 +7,12 @@
 #include "base/counted.h"
 #include "base/limits.h"
 #include "base/log.h"
-#include "codec/link/clock_frame.h"
 #include "codec/link/parking.h"
 #include "service/events/loop_stop.h"
+#include "service/link/clock_sender.h"
 #include "service/link/command_inbox.h"
 #include "service/link/handshake.h"
+#include "service/link/heartbeat_choice.h"
 #include "service/link/reporter.h"
 
 namespace ph::relay {
@@ -23,7 +24,6 @@ constexpr Duration kMeteredProbeMax = 1min;
 // Of resume_timeout. A relay that only restarts should not cause a second copy of its whole queue.
 constexpr int kGoneAfterTimeouts = 6;
 constexpr int kSpareGoneAfterTimeouts = 720;  // an hour by default
-constexpr Duration kClockInterval = 1h;       // two clocks drift apart by less than a second in it
 constexpr std::string_view kWrongPort = "; is this a posthouse link port, and does it use TLS?";
 
 /// Returns true if the bytes begin with an alert of TLS (RFC 8446 5.1), by which a server refuses input without TLS. No
@@ -52,8 +52,8 @@ class Upstream::Link : public port::ConnectionHandler {
     opened_ = hello_received_ = false;
     commands_.reset();
     goodbye_.clear();
-    clock_due_ = Instant::min();
-    heartbeat_max_.reset();
+    clock_.repeat();
+    heartbeat_.on_connect();
     ++attempt_;
     connection_ = up_.network_.connect(up_.address(index_).endpoint, up_.connect_options(), *this);
   }
@@ -88,11 +88,12 @@ class Upstream::Link : public port::ConnectionHandler {
     send(link::encode(link::InterestAsk{{asks.begin(), asks.end()}}));
   }
   const std::string& peer_site() const { return peer_site_; }  // from its latest HELLO; empty: never connected
-  const link::RelayLimit& relay_limit() const { return relay_limit_; }
+  const link::RelayLimit& relay_limit() const { return heartbeat_.relay_limit(); }
   /// Returns false if the connection cannot carry reports.
   bool report(const link::Reports& reports, Reporter::Budget budget) {
     if (!reporter_ || !(features_ & link::features::report)) return false;
-    if (heartbeat_max_ && chosen_heartbeat() != reporter_->heartbeat()) agree();
+    if (const auto chosen = heartbeat_.interval(up_.loop_.now()); chosen && *chosen != reporter_->heartbeat())
+      agree(*chosen);
     if (reporter_->report(reports, budget)) up_.sender_->ping_early(index_, up_.loop_.now());
     return true;
   }
@@ -141,8 +142,7 @@ class Upstream::Link : public port::ConnectionHandler {
                                  .wall_time = up_.loop_.wall_now()}));
   }
   port::Consumed on_data(port::Connection&, ByteView bytes) override {
-    const Instant before = std::exchange(input_at_, up_.loop_.now());
-    if (hello_received_) idle_limit_.survived(input_at_ - before);
+    heartbeat_.on_input(hello_received_, up_.loop_.now());
     size_t taken = 0;
     while (connection_) {
       if (connection_->answers_full()) return {taken, 0};
@@ -229,7 +229,8 @@ class Upstream::Link : public port::ConnectionHandler {
       if (up_.commands_ && !up_.commands_->on_compare(compare->body)) fail("a COMPARE that is not valid");
       return;
     } else if (auto* most = std::get_if<link::Heartbeat>(&frame)) {
-      on_heartbeat(*most);
+      heartbeat_.on_heartbeat(*most);
+      agree(*heartbeat_.interval(up_.loop_.now()));
     } else if (auto* interest = std::get_if<link::Interest>(&frame)) {
       if (up_.options_.remote_interest && up_.askers_[place()] == index_)
         up_.options_.remote_interest->update(up_.options_.name, address(), *interest);
@@ -249,13 +250,8 @@ class Upstream::Link : public port::ConnectionHandler {
     up_.soon();
   }
 
-  /// Follows other traffic, so that it wakes no idle link.
   void send_clock_if_due() {
-    const ElapsedClock* const clock = up_.options_.clock;
-    if (up_.loop_.now() < clock_due_ || !connection_ || !hello_received_) return;
-    if (!clock || !(features_ & link::features::details)) return;
-    clock_due_ = up_.loop_.now() + kClockInterval;
-    connection_->send_copy(link::encode_clock(clock->at(up_.loop_.exact_now())));
+    if (connection_ && hello_received_ && (features_ & link::features::details)) clock_.send_if_due(*connection_);
   }
 
   void note_dead(StreamId stream, const std::vector<link::Span>& dead) const {
@@ -266,7 +262,7 @@ class Upstream::Link : public port::ConnectionHandler {
     auto& resumed = std::get<link::Resumed>(frame);
     if (up_.far_check_->take(index_, resumed)) return;
     // If the only CLOCK had met a stall, all messages would seem younger by its length. So a second one follows now.
-    if (up_.sender_->state(index_) != link::ReceiverState::ready) clock_due_ = Instant::min();
+    if (up_.sender_->state(index_) != link::ReceiverState::ready) clock_.repeat();
     up_.options_.far.inherited.limit(resumed);
     up_.compare(resumed);
     for (const link::Resumed::Stream& s : resumed.streams) note_dead(s.stream, s.dead);
@@ -282,19 +278,8 @@ class Upstream::Link : public port::ConnectionHandler {
     up_.far_check_->connected(index_);
   }
 
-  void on_heartbeat(const link::Heartbeat& most) {
-    heartbeat_max_ = link::heartbeat_of(most.interval_ms);
-    relay_limit_ = {};
-    if (most.hops < limits::kHopsMax)
-      relay_limit_ = {link::heartbeat_of(most.relayed_ms), static_cast<uint8_t>(most.hops + 1)};
-    agree();
-  }
-  Duration chosen_heartbeat() const {
-    const Duration wish = up_.options_.schedule.metered ? link::kHeartbeatMax : link::kHeartbeat;
-    return std::min({wish, *heartbeat_max_, idle_limit_.interval(up_.loop_.now())});
-  }
-  void agree() {
-    reporter_->agree(chosen_heartbeat());
+  void agree(Duration heartbeat) {
+    reporter_->agree(heartbeat);
     // A short request_timeout asks for a quick failover, also of an idle link.
     if (up_.options_.schedule.metered || up_.options_.request_timeout >= limits::kRequestTimeout)
       up_.sender_->set_heartbeat(index_, std::max(reporter_->heartbeat(), link::IdleLimit::kMin));
@@ -306,7 +291,7 @@ class Upstream::Link : public port::ConnectionHandler {
   }
 
   void ended() {
-    if (reporter_) idle_limit_.broke(std::min(up_.loop_.now() - input_at_, reporter_->heartbeat()), up_.loop_.now());
+    if (reporter_) heartbeat_.on_end(reporter_->heartbeat(), up_.loop_.now());
     if (reporter_ && !up_.stopped_ && has_successor()) up_.on_failover();
     reporter_.reset();
     if (up_.statements_) up_.statements_->disconnected(index_);
@@ -358,11 +343,8 @@ class Upstream::Link : public port::ConnectionHandler {
   uint64_t ids_serial_ = 0;                // of RenewedIds, when the receiver last resumed
   std::optional<Reporter> reporter_;       // from HELLO to the end of the connection
   std::optional<CommandUplink> commands_;  // likewise
-  std::optional<Duration> heartbeat_max_;  // of the receiver
-  link::RelayLimit relay_limit_;
-  link::IdleLimit idle_limit_;
-  Instant input_at_{};
-  Instant clock_due_ = Instant::min();
+  HeartbeatChoice heartbeat_{up_.options_.schedule.metered};
+  ClockSender clock_{up_.options_.clock, up_.loop_};
   Duration hello_timeout_ = limits::kHandshakeTimeout;
   std::string goodbye_;
   std::string logged_;  // the latest reason in the log
