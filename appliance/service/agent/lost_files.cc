@@ -12,6 +12,7 @@
 #include "base/stored_records.h"
 #include "core/agent/tree_rule.h"
 #include "port/read_range.h"
+#include "service/agent/agent_source.h"
 #include "service/agent/file_checks.h"
 #include "service/agent/ledger.h"
 #include "service/agent/retirement.h"
