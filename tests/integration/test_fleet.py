@@ -181,7 +181,7 @@ def test_texts_and_numbers_of_a_hostile_gateway_stay_values(net):
     fleet.pass_on(relay, fleet.report(b"x" + HOSTILE, site=HOSTILE, version=HOSTILE, alarm=HOSTILE, lag=2**53,
                                       disk=2**64 - 2, certificate=2**64 - 2))
     name = max(gateways(dc))
-    assert len(metrics(dc)) == 26 and gateways(dc)[name]["certificate_expires_at"].startswith("9999-12-31")
+    assert len(metrics(dc)) == 27 and gateways(dc)[name]["certificate_expires_at"].startswith("9999-12-31")
     for words in (["list"], ["show", name], ["forget", name]):
         done = verb(dc, "fleet", *words)
         assert done.returncode == 0 and all(line.isprintable() for line in done.stdout.splitlines()), done
