@@ -66,6 +66,8 @@ def flashmq_bridge(net, stack):
     far = start("far")
     near = start("near", f"bridge {{\n address 127.0.0.1\n port {far[0]}\n protocol_version mqtt5\n tcp_nodelay true\n"
                          " publish load/# 1\n}\n")
+    log = net.folder / "near/flashmq.log"  # the bridge connects after a delay, and keeps no message before that
+    wait_until(lambda: "connection established" in log.read_text(), 60, log.read_text)
     return [near, far]
 
 
