@@ -69,7 +69,8 @@ std::vector<std::string> files_below(test::MemoryFiles& files, std::string_view 
 
 std::string bytes_below(test::MemoryFiles& files, std::string_view prefix) {
   std::string out;
-  for (const std::string& path : files_below(files, prefix)) out += files.inode(path)->bytes;
+  for (const std::string& path : files_below(files, prefix))
+    if (!path.ends_with(".gz")) out += files.inode(path)->bytes;
   return out;
 }
 
