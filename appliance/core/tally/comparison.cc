@@ -59,6 +59,11 @@ uint64_t accounted(const Row& row) {
   return row.arrived + row.on_the_way + row.dropped + row.elsewhere + row.missing + row.resolved + row.unknown;
 }
 
+uint64_t taken_of(const Tally& tally) {
+  const Hop& origin = tally.hops.front();
+  return origin.sent + origin.queued + sum(origin.drops);
+}
+
 /// A restored relay sends an event again, through another node of the next group. These nodes have then delivered one
 /// event more than the receiver has stored, as if it had forgotten that one. It has not, if its events and duplicates
 /// together are exactly those that all its senders count.
@@ -346,11 +351,6 @@ class Comparison {
     return false;
   }
 
-  static uint64_t taken_of(const Tally& tally) {
-    const Hop& origin = tally.hops.front();
-    return origin.sent + origin.queued + sum(origin.drops);
-  }
-
   /// Returns the dead letters that waited on a lost disk. Nobody has removed them, so they are no drop. Their sender
   /// may have sent them again.
   static uint64_t lost_letters(const Coverage::Step& step) {
@@ -584,6 +584,16 @@ Row without_tally(std::span<const View* const> views) {
   return row;
 }
 
+/// An origin sends to a hub, directly and over a relay. The hub passes on only the tallies of the shorter path, except
+/// for one of the other path that happens to be newer. That one is never replaced. If it counted as an answer, its 16
+/// events would stand for the 21 that the origin has taken since, and hide the loss of the other five.
+bool is_outdated(const Coverage& coverage, std::span<const View* const> views) {
+  const auto knows_more = [&latest = *coverage.latest](const Received& other) {
+    return other.tally.made_ms > latest.made_ms && taken_of(other.tally) > taken_of(latest);
+  };
+  return std::ranges::any_of(views, [&](const View* view) { return std::ranges::any_of(view->tallies, knows_more); });
+}
+
 }  // namespace
 
 Row compare(std::span<const View* const> views, std::vector<Finding>& findings, const Circumstances& circumstances) {
@@ -612,7 +622,13 @@ Row compare(std::span<const View* const> views, std::vector<Finding>& findings, 
     provisional = provisional || row.provisional;
     agreed.merge(row.agreed);
     // If two upstreams lead here, one answer is enough.
-    const bool answers = row.state != State::unknown && coverage.latest->active_ms + kLastingMs >= active_ms;
+    const bool outdated = is_outdated(coverage, views);
+    const bool awaits_tally = outdated && std::ranges::any_of(coverage.signs, [&](const Received* path) {
+                                return circumstances.now_ms - path->at_ms < kLastingMs;
+                              });
+    provisional = provisional || awaits_tally;
+    const bool answers = row.state != State::unknown && coverage.latest->active_ms + kLastingMs >= active_ms &&
+                         (!outdated || awaits_tally);
     const std::tuple rank(row.missing, row.unconfirmed, coverage.has(*views.front()), answers,
                           coverage.latest->active_ms);
     if (best_rank && rank <= *best_rank) continue;

@@ -108,6 +108,17 @@ TEST_F(PathComparison, each_relay_of_an_upstream_must_pass_the_watermark) {
   EXPECT_EQ(std::tuple(row.missing, row.drops.at(0).node, row.drops.at(0).policy), std::tuple(15U, "r2", "spool_full"));
 }
 
+TEST_F(PathComparison, a_tally_that_is_never_replaced_does_not_answer_for_later_events) {
+  Received current = tally_over({hop("edge", 21, {receiver("dc"), receiver("old", Receiver::State::former)})});
+  current.tally.hops[0].bounds = {.untraced = 6, .newest_ms = 6};
+  Received left_over = tally_over({hop("edge", 16, {receiver("hub")}), hop("hub", 15, {receiver("dc")})}, 15);
+  left_over.tally.hops[0].upstream = 2;
+  const View both = view("dc", 15, {current, left_over});
+  EXPECT_TRUE(row_of({both}, 1).provisional);
+  const Row row = row_of({both});
+  EXPECT_EQ(std::tuple(row.state, row.taken, row.unknown), std::tuple(State::unknown, std::optional(21U), 6U));
+}
+
 TEST_F(PathComparison, receivers_of_one_upstream_are_summed_once) {
   const Received tally = tally_over({hop("edge", 100, {receiver("dc"), receiver("dc2"), receiver("dc2")})});
   EXPECT_THAT(row_of({view("dc", 50, {tally})}).reason, HasSubstr("dc2"));
