@@ -69,8 +69,8 @@ def from_text(body):
 
 
 def from_json(body):
-    """Reads envelopes, or the records of Fluent Bit, which keeps the newline of Docker."""
-    return [one.get("payload") or one["log"].removesuffix("\n") for one in map(json.loads, body.splitlines())]
+    """Reads envelopes, the records of vlagent, or those of Fluent Bit, which keeps the newline of Docker."""
+    return [one.get("payload") or one.get("_msg") or one["log"].removesuffix("\n") for one in map(json.loads, body.splitlines())]
 
 
 def from_loki(body):

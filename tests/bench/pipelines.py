@@ -1,5 +1,5 @@
 """tools/dev bench pipelines: CPU per line and peak memory, from a tailed file to an HTTP server or to files on a second node.
-The peer is Fluent Bit, from PATH or BENCH_FLUENT_BIT. README.md has the method."""
+The peers are Fluent Bit and vlagent, from PATH or from BENCH_FLUENT_BIT and BENCH_VLAGENT. README.md has the method."""
 import argparse
 import collections
 import contextlib
@@ -51,6 +51,7 @@ PEER_OUTPUTS = {
 }
 # `arrived` returns the bytes at the far end as a growing list of parts, and `read` returns the lines of a part.
 Pipeline = collections.namedtuple("Pipeline", "pids arrived read describe")
+Peer = collections.namedtuple("Peer", "name start place runs")
 Cost = collections.namedtuple("Cost", "microseconds mebibytes")
 
 
@@ -140,6 +141,22 @@ def start_fluent_bit(stack, net, row):
     return Pipeline([server.pid for server in servers], arrived, read, edge.describe)
 
 
+def start_vlagent(stack, net, row):
+    port, arrived = http_sink(stack, row.target)
+    flags = {"fileCollector.glob": net.folder / "logs/*.log", "fileCollector.refreshInterval": "1s", "tmpDataPath": net.folder,
+             "remoteWrite.url": f"http://127.0.0.1:{port}/logs", "remoteWrite.format": "jsonline",
+             "httpListenAddr": f"127.0.0.1:{net.ports.take()}"}
+    agent = Server(stack, net.folder / "vlagent.log", [net.program, *(f"-{name}={value}" for name, value in flags.items())])
+    return Pipeline([agent.pid], arrived, lines.from_json, agent.describe)
+
+
+PEERS = [
+    Peer("Fluent Bit", start_fluent_bit, ("fluent-bit", "BENCH_FLUENT_BIT", "/opt/fluent-bit/bin"),
+         lambda row: not row.masks),  # it needs a script for masks
+    Peer("vlagent", start_vlagent, ("vlagent", "BENCH_VLAGENT"), lambda row: row.compress == "zstd"),  # it always compresses
+]
+
+
 def filtered(row, texts):
     for drop in (re.compile(pattern, re.ASCII) for pattern in row.drops):
         texts = [text for text in texts if not drop.search(text)]
@@ -193,6 +210,10 @@ def median_costs(row, texts, systems, runs):
     return [Cost(*map(statistics.median, zip(*costs))) for costs in zip(*turns)]
 
 
+def cell(cost):
+    return f"{cost.microseconds:6.2f} us{cost.mebibytes:7.1f} MiB"
+
+
 def main():
     options = argparse.ArgumentParser(prog="tools/dev bench pipelines", description=__doc__)
     options.add_argument("--only", choices=ROWS, nargs="+", default=ROWS, metavar="ROW", help=", ".join(ROWS))
@@ -206,21 +227,24 @@ def main():
         options.error("--lines and --runs must be at least 1")
     if asked.file and not asked.file.is_file():
         options.error(f"{asked.file} is no file")
-    systems = [(start_posthouse, asked.program)]
-    try:
-        systems += [] if asked.no_peer else [(start_fluent_bit, find("fluent-bit", "BENCH_FLUENT_BIT", "/opt/fluent-bit/bin"))]
-    except Absent as absent:
-        print(f"without a peer: {absent}")
+    programs = {}
+    for peer in [] if asked.no_peer else PEERS:
+        try:
+            programs[peer] = find(*peer.place)
+        except Absent as absent:
+            print(f"without {peer.name}: {absent}")
     texts = lines.numbered(lines.of_file(asked.file) if asked.file else lines.generated(), asked.lines)
     print(f"{len(texts):,} lines of {sum(len(text.encode()) for text in texts) / len(texts):.0f} bytes; "
-          f"CPU per line and peak memory, medians of {asked.runs}\n{'':18}{'posthouse':>22}{'Fluent Bit':>22}{'lead':>7}")
+          f"CPU per line and peak memory, medians of {asked.runs}")
     own = {}
     for name in asked.only:
         row = ROWS[name]
-        costs = median_costs(row, texts, systems[:1] if row.masks else systems, asked.runs)  # the peer needs a script for masks
-        own[name] = costs[0].microseconds
-        cells = [f"{cost.microseconds:8.2f} us{cost.mebibytes:7.1f} MiB" for cost in costs]
-        print(f"{name:18}", *cells, *(f"{peer.microseconds / own[name]:7.1f}" for peer in costs[1:]), sep="", flush=True)
+        peers = [peer for peer in programs if peer.runs(row)]
+        systems = [(start_posthouse, asked.program), *((peer.start, programs[peer]) for peer in peers)]
+        ours, *theirs = median_costs(row, texts, systems, asked.runs)
+        own[name] = ours.microseconds
+        print(f"{name:18}{cell(ours)}", *(f"{peer.name:>12}{cell(cost)}, lead {cost.microseconds / own[name]:4.1f}"
+                                          for peer, cost in zip(peers, theirs)), flush=True)
     if {"plain-masks", "json-masks"} <= own.keys():
         print(f"with masks, JSON costs {own['json-masks'] / own['plain-masks']:.2f} times as much as plain lines")
 
