@@ -19,8 +19,9 @@ namespace {
 constexpr uint32_t kAwaited = EPOLLIN | EPOLLOUT;
 constexpr uint32_t kPeersEnd = EPOLLRDHUP | EPOLLET;  // reported once; EPOLLHUP and EPOLLERR are always reported
 constexpr size_t kVectorsPerWrite = 64;
-constexpr int kOutputLooks = 6;            // in output_timeout
-constexpr int kWritesPerTurn = 8;          // sendmsg calls for one connection in one turn
+constexpr int kOutputLooks = 6;    // in output_timeout
+constexpr int kWritesPerTurn = 8;  // sendmsg calls for one connection in one turn
+constexpr size_t kTlsRecordBytes = 16 * 1024;
 constexpr size_t kTailGrowth = 64 * 1024;  // a tail grows by its own size, at least by this
 
 /// Returns the memory after the `have` bytes of an incomplete frame of `wanted` bytes. It depends on the received
@@ -307,8 +308,9 @@ void Socket::read_once() {
 void Socket::read_plain() {
   size_t before = tail_.size();
   bool as_it_comes = phase_ == Phase::open && !websocket_;  // the user gets the bytes as they are read
-  size_t room = as_it_comes ? tail_room(before, requested_) : 0;
-  iovec into[2] = {{nullptr, 0}, {loop_.read_buffer.get(), kReadBufferBytes - room}};
+  const size_t most = as_it_comes ? std::min(kReadBufferBytes, handler_->read_max()) : kReadBufferBytes;
+  size_t room = as_it_comes ? std::min(most, tail_room(before, requested_)) : 0;
+  iovec into[2] = {{nullptr, 0}, {loop_.read_buffer.get(), most - room}};
   if (room > 0) {
     tail_.resize_and_overwrite(before + room, [](char*, size_t size) { return size; });
     into[0] = {tail_.data() + before, room};
@@ -332,7 +334,9 @@ void Socket::read_plain() {
 
 void Socket::read_tls() {
   if (!tls_->stashed()) {
-    ssize_t got = ::recv(descriptor_, loop_.read_buffer.get(), kReadBufferBytes, MSG_DONTWAIT);
+    const size_t most = phase_ == Phase::open ? handler_->read_max() : SIZE_MAX;
+    ssize_t got =
+        ::recv(descriptor_, loop_.read_buffer.get(), std::clamp(most, kTlsRecordBytes, kReadBufferBytes), MSG_DONTWAIT);
     if (got < 0) {
       if (!is_transient(errno)) read_failed(errno);
       return;

@@ -114,6 +114,9 @@ class ConnectionHandler {
   /// Return true if reading is paused only to let other connections run, and resumes without an external event. A close
   /// by the peer is then reported after that.
   virtual bool waits_for_turn() const { return false; }
+  /// Return how many bytes the next read should bring at most, at least 1. The rest waits in the kernel. With TLS, a
+  /// read can bring one record more.
+  virtual size_t read_max() const { return SIZE_MAX; }
   /// The last call; do not use the connection after it. If connecting fails, it is the only call. An orderly close by
   /// the peer has the code "net.closed".
   virtual void on_close(Connection& connection, const Error& why) = 0;

@@ -83,6 +83,23 @@ def test_twelve_large_requests_pass_one_that_stalls(net, kind):
     check_healthy(node, 12 * 8000)
 
 
+@pytest.mark.parametrize("kind", [Http, Lsd])
+def test_eight_hundred_requests_at_once_wait_for_memory_and_none_is_refused(net, kind):
+    node = hard.gateway(net)
+    senders = [kind(node, address(number), 60) for number in range(800)]
+    for sender in senders:
+        assert sender.send(sender.frame("healthy", text(1000)))
+    frame = senders[0].frame("healthy", text(250_000))
+    node.freeze()
+    for sender in senders:
+        sender.socket.sendall(frame)
+    node.thaw()
+    assert [sender.answer() for sender in senders] == [True] * 800
+    assert node.route("all")["delivered"] == 800 * 251
+    for sender in senders:
+        sender.socket.close()
+
+
 def test_two_thousand_unfinished_syslog_messages_stay_within_memory(net):
     _, most = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))

@@ -39,7 +39,7 @@ void FrameRoom::set_waiting(Frame& frame, bool waits) {
   waits ? ++waiting_ : --waiting_;
   unread_ -= frame.unread;
   // The lines of a complete frame can be much larger than its read, and are not kept while it waits.
-  frame.unread = waits ? std::min(frame.bytes - frame.room, kSmallBytes) : 0;
+  frame.unread = waits ? std::min(frame.bytes - std::max(frame.room, kFreeBytes), kSmallBytes) : 0;
   unread_ += frame.unread;
   frame.reviewed.reset();
   frame.waited = 0;
@@ -73,6 +73,18 @@ bool FrameRoom::reserve(uint64_t connection, const std::string& peer, size_t byt
   give_to_waiting();
   if (!frame.waits) std::erase(woken_, connection);
   return !frame.waits;
+}
+
+/// A thousand clients send 250 kB each. Whole reads would bring all of that into the memory before any frame can be
+/// told to wait, and the server would have to refuse most of them. So while frames wait, a read ends with the first
+/// byte that needs room.
+size_t FrameRoom::read_max(uint64_t connection) const {
+  if (waiting_ == 0) return SIZE_MAX;
+  const auto number = numbers_.find(connection);
+  const Frame* const frame = number == numbers_.end() ? nullptr : &frames_.at(number->second);
+  if (!frame || !frame->arriving()) return kFreeBytes + 1;
+  if (frame == outside_) return SIZE_MAX;
+  return std::max({frame->room, kFreeBytes, frame->bytes}) - frame->bytes + 1;
 }
 
 void FrameRoom::complete(uint64_t connection) {

@@ -47,11 +47,13 @@ class FrameRoom {
   /// instead of time, so a pause of this node is not held against a sender.
   std::vector<uint64_t> review();
 
+  /// Returns the size of the connection's next read.
+  size_t read_max(uint64_t connection) const;
   bool has_next() const { return !woken_.empty(); }
   bool empty() const { return frames_.empty(); }
   size_t bytes() const { return used_; }
   size_t waiting() const { return waiting_; }
-  /// Returns true if the last reads of the waiting connections take more than kUnreadMax.
+  /// Returns true if the waiting connections have read more than kUnreadMax beyond their free bytes and their room.
   bool crowded() const { return unread_ > kUnreadMax; }
 
  private:

@@ -87,6 +87,10 @@ bool ServerConnection::has_room(size_t bytes) {
   return false;
 }
 
+size_t ServerConnection::read_max() const {
+  return server_ ? server_->bodies_.read_max(number_) : SIZE_MAX;
+}
+
 void ServerConnection::await_body(Duration time) {
   time_left_.reset();
   due_ = server_->loop_.now() + time;

@@ -33,6 +33,7 @@ class ServerConnection final : public port::ConnectionHandler,
   void on_drained(port::Connection& connection) override;
   /// A client may end its half of the connection after a request and still read the response.
   bool holds_input() const override { return progress_ > Progress::body && progress_ < Progress::streaming; }
+  size_t read_max() const override;
   void on_close(port::Connection& connection, const Error& why) override;
 
   void respond(Response response) override;

@@ -78,6 +78,8 @@ class LsdServer::Session : public port::ConnectionHandler, public std::enable_sh
     return {bytes.size(), 0};
   }
 
+  size_t read_max() const override { return server_.room_.read_max(number_); }
+
   void on_close(port::Connection&, const Error& why) override {
     if (why.code != port::net_errors::closed)
       log_debug("lsd_session_ended", {{"peer", peer()}, {"why", why.to_string()}});
