@@ -57,13 +57,11 @@ inline void put_sized(std::string& out, ByteView bytes) {
 
 /// Appends a big-endian number, for keys of an ordered store: byte order equals numeric order.
 inline void put_key(std::string& out, uint64_t value) {
-  for (int shift = 56; shift >= 0; shift -= 8) out.push_back(static_cast<char>(value >> shift));
+  put_fixed(out, std::byteswap(value));
 }
 
 inline uint64_t load_key(const char* p) {
-  uint64_t value = 0;
-  for (int i = 0; i < 8; ++i) value = value << 8 | static_cast<unsigned char>(p[i]);
-  return value;
+  return std::byteswap(load_fixed<uint64_t>(p));
 }
 
 /// Reads from the front of a view. After the first failure ok() is false, and all further reads fail and return zero.

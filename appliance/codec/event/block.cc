@@ -44,9 +44,9 @@ void get_details(Reader& in, RetainedStamp& stamp, PublishTime& published) {
   if ((present & with_time) != 0) published = {in.fixed<uint32_t>(), in.varint(), (present & exact_time) != 0};
 }
 
-Result<Block> decode_head(ByteView bytes, ByteView& payload) {
+/// Fills `b` in place: a block is so large that to move it costs as much as to decode it.
+Result<> decode_head(ByteView bytes, Block& b, ByteView& payload) {
   Reader r(bytes);
-  Block b;
   auto tag = r.fixed<uint8_t>();
   if (r.ok() && tag >> 4 > kDetailsVersion)
     return fail(errors::newer_version, "block version " + std::to_string(tag >> 4));
@@ -76,6 +76,7 @@ Result<Block> decode_head(ByteView bytes, ByteView& payload) {
   b.accepted_at = from_unix_ms(static_cast<int64_t>(accepted));
   uint64_t hops = r.varint();
   if (!r.ok() || hops > limits::kHopsMax) return fail(errors::malformed, "hop list");
+  b.hops.reserve(hops);
   for (uint64_t i = 0; i < hops; ++i) b.hops.emplace_back(r.sized(kSiteMax));
   if (tag >> 4 >= kOriginVersion) {
     b.node_name = r.sized(kSiteMax);
@@ -94,7 +95,7 @@ Result<Block> decode_head(ByteView bytes, ByteView& payload) {
   }
   if (!r.ok() || b.qos == 3) return fail(errors::malformed, "block header");
   payload = r.rest();
-  return b;
+  return {};
 }
 
 /// Reads a varint. Returns false if it has more bytes than necessary.
@@ -122,21 +123,22 @@ Result<> check(const Block& b) {
   return {};
 }
 
-}  // namespace
-
-bool has_origin_details(ByteView encoded) {
-  return !encoded.empty() && static_cast<uint8_t>(encoded.front()) >> 4 == kOriginVersion;
+Result<> decode_all(const Slice& bytes, Block& block) {
+  ByteView payload;
+  PH_TRY(decode_head(bytes.view(), block, payload));
+  if (has_line_table(bytes.view())) {
+    Reader in(payload);
+    const ByteView encoded = in.sized();
+    payload = in.rest();
+    auto table = LineTable::decode(encoded, payload);
+    if (!table) return fail(errors::malformed, "line table");
+    block.table = std::make_shared<const LineTable>(std::move(*table));
+  }
+  block.payload = bytes.sub(bytes.size() - payload.size());
+  return check(block);
 }
 
-bool has_line_table(ByteView encoded) {
-  return !encoded.empty() && static_cast<uint8_t>(encoded.front()) >> 4 == kLineTableVersion;
-}
-
-bool has_message_details(ByteView encoded) {
-  return !encoded.empty() && static_cast<uint8_t>(encoded.front()) >> 4 == kDetailsVersion;
-}
-
-void encode_header(const Block& b, std::string& out) {
+void put_header(const Block& b, std::span<const std::string> hops, std::string& out) {
   const bool of_message = b.kind == BlockKind::message && (b.stamp || b.published.clock != 0);
   const bool details = of_message || b.table || !b.node_name.empty() || !b.file.empty();
   const uint8_t version = of_message ? kDetailsVersion
@@ -155,8 +157,8 @@ void encode_header(const Block& b, std::string& out) {
   put_varint(out, b.id.last - b.id.first);
   put_varint(out, b.events);
   put_varint(out, static_cast<uint64_t>(to_unix_ms(b.accepted_at)));
-  put_varint(out, b.hops.size());
-  for (const std::string& hop : b.hops) put_sized(out, hop);
+  put_varint(out, hops.size());
+  for (const std::string& hop : hops) put_sized(out, hop);
   if (details) {
     put_sized(out, ByteView(b.node_name).substr(0, kSiteMax));
     put_sized(out, ByteView(b.file).substr(b.file.size() - std::min(b.file.size(), kFileMax)));
@@ -175,34 +177,48 @@ void encode_header(const Block& b, std::string& out) {
   }
 }
 
+}  // namespace
+
+bool has_origin_details(ByteView encoded) {
+  return !encoded.empty() && static_cast<uint8_t>(encoded.front()) >> 4 == kOriginVersion;
+}
+
+bool has_line_table(ByteView encoded) {
+  return !encoded.empty() && static_cast<uint8_t>(encoded.front()) >> 4 == kLineTableVersion;
+}
+
+bool has_message_details(ByteView encoded) {
+  return !encoded.empty() && static_cast<uint8_t>(encoded.front()) >> 4 == kDetailsVersion;
+}
+
+void encode_header(const Block& block, std::string& out) {
+  put_header(block, block.hops, out);
+}
+
 std::string encode(const Block& block) {
+  return encode(block, block.hops);
+}
+
+std::string encode(const Block& block, std::span<const std::string> hops) {
   std::string out;
   out.reserve(128 + block.category.size() + block.topic.size() + block.properties.size() + block.payload.size() +
               (block.table ? block.table->memory() / 2 : 0));
-  encode_header(block, out);
+  put_header(block, hops, out);
   out.append(block.payload.view());
   return out;
 }
 
 Result<Block> decode(const Slice& bytes) {
-  ByteView payload;
-  PH_ASSIGN(Block block, decode_head(bytes.view(), payload));
-  if (has_line_table(bytes.view())) {
-    Reader in(payload);
-    const ByteView encoded = in.sized();
-    payload = in.rest();
-    auto table = LineTable::decode(encoded, payload);
-    if (!table) return fail(errors::malformed, "line table");
-    block.table = std::make_shared<const LineTable>(std::move(*table));
-  }
-  block.payload = bytes.sub(bytes.size() - payload.size());
-  PH_TRY(check(block));
-  return block;
+  Result<Block> out;
+  if (Result<> decoded = decode_all(bytes, *out); !decoded) out = std::unexpected(std::move(decoded).error());
+  return out;
 }
 
 Result<Block> decode_header(ByteView bytes) {
+  Result<Block> out;
   ByteView payload;
-  return decode_head(bytes, payload);
+  if (Result<> decoded = decode_head(bytes, *out, payload); !decoded) out = std::unexpected(std::move(decoded).error());
+  return out;
 }
 
 std::optional<Parts> split(ByteView encoded) {

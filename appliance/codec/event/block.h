@@ -42,6 +42,7 @@
 #include <cstdint>
 #include <memory>
 #include <optional>
+#include <span>
 #include <string>
 #include <vector>
 
@@ -117,6 +118,8 @@ bool has_message_details(ByteView encoded);
 void encode_header(const Block& block, std::string& out);
 /// Returns the encoded block.
 std::string encode(const Block& block);
+/// Does the same with another hop list, which spares a receiver the copy of the block.
+std::string encode(const Block& block, std::span<const std::string> hops);
 
 /// Decodes and checks a block (limits of base/limits.h, invariants above). The payload shares `bytes`.
 /// Errors: event.malformed, event.newer_version.

@@ -258,7 +258,7 @@ void Broker::settle(StreamId stream, uint64_t upto, port::WriteBatch cursor, por
 }
 
 void Broker::publish(port::Message message, std::move_only_function<void(Result<>)> done) {
-  events_->publish(std::move(message), std::move(done));
+  events_->publish(message, std::move(done));
 }
 
 void Broker::publish_all(std::span<const port::Message> messages, std::move_only_function<void(Refused)> done) {

@@ -35,8 +35,8 @@ void EventPublisher::settled(StreamId stream, uint64_t upto) {
     published_.erase(before);
 }
 
-void EventPublisher::publish(port::Message message, std::move_only_function<void(Result<>)> done) {
-  Result<PublishedEvent> event = admit(std::move(message));
+void EventPublisher::publish(const port::Message& message, std::move_only_function<void(Result<>)> done) {
+  Result<PublishedEvent> event = admit(message);
   if (event) return hand_over({std::move(*event)}, [then = std::move(done)]() mutable { then({}); });
   event_loop_->post([then = std::move(done), why = std::move(event).error()]() mutable { then(std::unexpected(why)); });
 }
@@ -70,7 +70,7 @@ void EventPublisher::hand_over(std::vector<PublishedEvent> events, port::Task do
 }
 
 /// Returns the message as the workers take it. Errors: those of publish().
-Result<PublishedEvent> EventPublisher::admit(port::Message message) {
+Result<PublishedEvent> EventPublisher::admit(const port::Message& message) {
   if (!mqtt::topic_valid(message.topic) || !mqtt::utf8_valid(message.topic) || message.topic.size() > UINT16_MAX ||
       message.qos > 2)
     return fail(errors::bad_topic, message.topic);
@@ -97,9 +97,7 @@ Result<PublishedEvent> EventPublisher::admit(port::Message message) {
                          message.identity,     message.gateway};
   if (const auto before = published_.find(origin.stream); before != published_.end())
     origin.again = origin.position <= before->second;
-  const Duration age = message.age;
-  const EventKind kind = event_kind(message);
-  auto m = message_of(std::move(message));
+  auto m = message_of(message);
   if (!indexes_.stamps()) {
     m->stamp = {};
     m->path = 0;
@@ -110,7 +108,7 @@ Result<PublishedEvent> EventPublisher::admit(port::Message message) {
     m->path = link::RetainedPath::of_subscription({}).with_bucket(0);
   }
   m->origin = origin;
-  return PublishedEvent{std::move(m), age, kind};
+  return PublishedEvent{std::move(m), message.age, event_kind(message)};
 }
 
 }  // namespace ph::broker

@@ -25,7 +25,7 @@ class EventPublisher {
 
   /// Before the loops run. Errors: of the store.
   Result<> recover(Journal& journal);
-  void publish(port::Message message, std::move_only_function<void(Result<>)> done);
+  void publish(const port::Message& message, std::move_only_function<void(Result<>)> done);
   void publish_all(std::span<const port::Message> messages, std::move_only_function<void(Refused)> done);
   /// No message of the stream below `upto` will be published again.
   void settled(StreamId stream, uint64_t upto);
@@ -33,7 +33,7 @@ class EventPublisher {
   void refuse_links() { refuses_links_ = true; }
 
  private:
-  Result<PublishedEvent> admit(port::Message message);
+  Result<PublishedEvent> admit(const port::Message& message);
   void hand_over(std::vector<PublishedEvent> events, port::Task done);
 
   port::Loop* const event_loop_;

@@ -43,21 +43,21 @@ port::Message event_of(const session::Message& message, Instant now) {
   return out;
 }
 
-std::shared_ptr<session::Message> message_of(port::Message from) {
+std::shared_ptr<session::Message> message_of(const port::Message& from) {
   auto out = std::make_shared<session::Message>();
-  out->topic = std::move(from.topic);
-  out->payload = std::move(from.payload);
-  out->properties = std::move(from.properties);
+  out->topic = from.topic;
+  out->payload = from.payload;
+  out->properties = from.properties;
   if (!from.ungranted_sender.empty())
-    out->ungranted_sender = std::make_shared<const std::string>(std::move(from.ungranted_sender));
-  if (!from.command.empty()) out->command = std::make_shared<const std::string>(std::move(from.command));
+    out->ungranted_sender = std::make_shared<const std::string>(from.ungranted_sender);
+  if (!from.command.empty()) out->command = std::make_shared<const std::string>(from.command);
   out->from_link = from.from_link;
   out->age_exact = from.age_exact;
   if (from.expiry_kind == port::Message::Expiry::of_command) out->lifetime = session::Lifetime::command;
   if (from.expiry_kind == port::Message::Expiry::default_of_command) out->lifetime = session::Lifetime::command_default;
   out->stamp = from.stamp;
   out->path = from.path;
-  out->provenance = std::move(from.provenance);
+  out->provenance = from.provenance;
   out->offered = from.offer != port::Message::Offer::none;
   out->second_hand = from.offer == port::Message::Offer::second_hand;
   out->keeps_command = from.keeps_command;

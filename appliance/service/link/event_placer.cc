@@ -212,6 +212,16 @@ Result<> EventPlacer::add_hop(event::Block& block, const PlacedEvents& placed) c
   return event::add_node(block, placed.peer);
 }
 
+Result<std::span<const std::string>> EventPlacer::hops_with_sender(const event::Block& block,
+                                                                   PlacedEvents& placed) const {
+  if (placed.hops.with_sender.empty() || placed.hops.received != block.hops) {
+    event::Block passed{.hops = block.hops};
+    PH_TRY(add_hop(passed, placed));
+    placed.hops = {block.hops, std::move(passed.hops)};
+  }
+  return placed.hops.with_sender;
+}
+
 void EventPlacer::place(const event::Block& block, link::Range at, PlacedEvents& placed) {
   if (block.gap && block.topic == event::kPassedOver) {
     placed.end_here(at);
@@ -506,12 +516,12 @@ bool EventPlacer::append(size_t route, const event::Block& block, link::Range at
     return false;
   }
   if (to.log) {
-    event::Block passed = block;
-    if (const auto added = add_hop(passed, placed); !added) {
-      reject(placed, at, block.events, added.error().to_string());
+    const auto hops = hops_with_sender(block, placed);
+    if (!hops) {
+      reject(placed, at, block.events, hops.error().to_string());
       return false;
     }
-    Slice stored(event::encode(passed));
+    Slice stored(event::encode(block, *hops));
     if (stored.size() > limits::kRecordMax) {  // a frame can hold it, and the hop made it longer
       reject(placed, at, block.events, "too long for a record");
       return false;
@@ -525,11 +535,11 @@ bool EventPlacer::append(size_t route, const event::Block& block, link::Range at
       ++placed.parts;
     };
     // A link cannot divide a record, which it must do to balance by a key.
-    if (to.hashes && !passed.atomic() && passed.events > 1) {
-      const std::vector<event::Block> runs = event::cut_into_lines(passed);
+    if (to.hashes && !block.atomic() && block.events > 1) {
+      const std::vector<event::Block> runs = event::cut_into_lines(block);
       const bool divisible = whole && is_divisible(block, at);
       for (const event::Block& run : runs) {
-        const uint64_t sequence = to.log->append(Slice(event::encode(run)), run.events, run.accepted_at);
+        const uint64_t sequence = to.log->append(Slice(event::encode(run, *hops)), run.events, run.accepted_at);
         const uint64_t end = &run == &runs.back() ? at.last
                              : divisible          ? at.last - (block.id.last - run.id.last)
                                                   : at.first;

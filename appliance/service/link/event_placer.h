@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <functional>
 #include <set>
+#include <span>
 #include <string>
 #include <vector>
 
@@ -101,6 +102,11 @@ struct PlacedEvents {
     uint64_t last = 0;                   // inclusive
     link::Range at;
   } spare_run;
+  /// The hop list of the latest block, which most blocks of a frame share.
+  struct Hops {
+    std::vector<std::string> received;
+    std::vector<std::string> with_sender;  // empty: there was no block yet
+  } hops;
 
   void end_here(link::Range at);
   void need(commit::Participant* p);
@@ -156,6 +162,7 @@ class EventPlacer {
   void follow(const event::Block& block, link::Range at, const Copies& copies, PlacedEvents& placed);
   void owe_far(const std::string& route, uint64_t sequence, uint64_t parts, link::Range at, PlacedEvents& placed);
   Result<> add_hop(event::Block& block, const PlacedEvents& placed) const;
+  Result<std::span<const std::string>> hops_with_sender(const event::Block& block, PlacedEvents& placed) const;
   bool store(const event::Block& block, link::Range at, PlacedEvents& placed, bool whole);
   bool append_filtered(size_t route, const event::Block& block, link::Range at, PlacedEvents& placed, bool whole);
   bool append(size_t route, const event::Block& block, link::Range at, PlacedEvents& placed, bool whole);

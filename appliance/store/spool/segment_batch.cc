@@ -111,33 +111,32 @@ bool decode_index(Reader& in, const BatchHead& h, std::vector<IndexEntry>& index
 /// The strings that many records of a batch begin and end with, and their numbers.
 class Strings {
  public:
-  void count(const event::Parts& p) {
-    ++of_[p.head].count;
-    ++of_[p.tail].count;
+  struct Use {
+    ByteView text;
+    size_t count = 0;
+    uint64_t number = 0;  // 0: it stands in the record
+  };
+  /// `previous`: the result for the record before, which usually has the same string; may be null.
+  Use* count(ByteView s, Use* previous) {
+    Use* const use = previous && previous->text == s ? previous : &of_.try_emplace(s, Use{s}).first->second;
+    ++use->count;
+    return use;
   }
-  /// 0: it stands in the record.
-  uint64_t number(ByteView s, std::vector<std::string>& strings) {
-    Use& use = of_[s];
-    if (use.count < kInternAt || s.empty()) return 0;
-    if (use.number == 0) {
-      strings.emplace_back(s);
-      use.number = strings.size();
-    }
-    return use.number;
+  /// Numbers a frequent string.
+  static void intern(Use& use, std::vector<std::string>& strings) {
+    if (use.count < kInternAt || use.text.empty() || use.number != 0) return;
+    strings.emplace_back(use.text);
+    use.number = strings.size();
   }
 
  private:
-  struct Use {
-    size_t count = 0;
-    uint64_t number = 0;
-  };
   std::unordered_map<ByteView, Use> of_;
 };
 
 struct Prepared {
   std::optional<event::Parts> parts;
-  uint64_t head = 0;  // numbers of strings
-  uint64_t tail = 0;
+  Strings::Use* head = nullptr;
+  Strings::Use* tail = nullptr;
 };
 
 void put_string(std::string& out, uint64_t number, ByteView s) {
@@ -161,8 +160,8 @@ std::string encode_meta(const BatchInput& r, const Prepared& p, const BatchHead&
   if (flags & Flag::accepted_follows) put_varint(out, zigzag(accepted - to_unix_ms(h.accepted_at)));
   if (flags & Flag::events_follow) put_varint(out, r.events);
   if (!p.parts) return out;
-  put_string(out, p.head, p.parts->head);
-  put_string(out, p.tail, p.parts->tail);
+  put_string(out, p.head->number, p.parts->head);
+  put_string(out, p.tail->number, p.parts->tail);
   if (flags & Flag::position_follows)
     put_varint(out, zigzag(static_cast<int64_t>(p.parts->first - h.position - number)));
   if (flags & Flag::counts_follow) {
@@ -216,13 +215,14 @@ void encode_batch(std::span<const BatchInput> records, const BatchStart& start, 
     h.events += records[i].events;
     auto& parts = prepared[i].parts = event::split(records[i].block);
     if (!parts) continue;
-    strings.count(*parts);
+    prepared[i].head = strings.count(parts->head, i > 0 ? prepared[i - 1].head : nullptr);
+    prepared[i].tail = strings.count(parts->tail, i > 0 ? prepared[i - 1].tail : nullptr);
     if (h.position == 0) h.position = parts->first - i;
   }
   for (Prepared& p : prepared) {
     if (!p.parts) continue;
-    p.head = strings.number(p.parts->head, h.strings);
-    p.tail = strings.number(p.parts->tail, h.strings);
+    Strings::intern(*p.head, h.strings);
+    Strings::intern(*p.tail, h.strings);
   }
   const std::string common = encode_common(h);
   h.head_bytes = static_cast<uint32_t>(kBatchEndSize + common.size());
