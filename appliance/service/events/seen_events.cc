@@ -210,7 +210,7 @@ bool SeenEvents::belongs_in_parts(const Page& whole, event::BlockKind kind, link
          !whole.ranges.intersects(range.first - 1, range.last + 1);
 }
 
-SeenEvents::Pages::iterator SeenEvents::page(const std::string& name) {
+SeenEvents::Pages::iterator SeenEvents::page(const std::string& name, bool may_be_stored) {
   auto [it, fresh] = cache_.try_emplace(name);
   Page& p = it->second;
   p.used = loop_.now();
@@ -220,6 +220,7 @@ SeenEvents::Pages::iterator SeenEvents::page(const std::string& name) {
   }
   const uint64_t latest = is_slice(name) ? kFirstEra + era_.number : generation_;
   for (uint64_t generation : {latest, latest - 1}) {
+    if (!may_be_stored) break;
     auto value = store_.get(key(generation, name));
     if (!value) log_error("seen_events_unreadable", {{"error", value.error().to_string()}});
     if (!value || !*value) continue;
@@ -290,8 +291,10 @@ void SeenEvents::mark(std::string_view scope, event::BlockKind kind, const event
     note(to, range, marks);
   };
   bool sampled = false;
+  uint64_t known_end = 0;
   for_each_page(scope, kind, id, [&](Pages::value_type& whole, link::Range range) {
     Page& p = whole.second;
+    known_end = std::max({known_end, p.ranges.highest(), p.parts_end});
     if (p.ranges.size() >= kPageRangesMax) return;
     // Only new ranges, because undo() removes all of them.
     for (const link::Range& r : missing(whole, kind, range)) {
@@ -309,13 +312,18 @@ void SeenEvents::mark(std::string_view scope, event::BlockKind kind, const event
       marks.list_.push_back({whole.first, r});  // stores the end and the samples
     }
   });
-  if (sample && sampled) keep_recent(scope, *sample, marks);
+  if (sample && sampled) keep_recent(scope, *sample, known_end, marks);
 }
 
-void SeenEvents::keep_recent(std::string_view scope, const event::Block& block, Marks& marks) {
+/// `known_end`: the pages of the block had no mark from there on. A slice is stored together with a mark in it, so
+/// later ones are new. That is nearly each slice, and to search the store for it would cost two reads of its tables.
+void SeenEvents::keep_recent(std::string_view scope, const event::Block& block, uint64_t known_end, Marks& marks) {
   const uint64_t size = slice_size(block.kind);
+  const auto slice_at = [&](uint64_t position) {
+    return page(slice_name(scope, block, position), position - position % size < known_end);
+  };
   for (std::optional<uint64_t> at = block.id.first; at;) {
-    Pages::value_type& entry = *page(slice_name(scope, block, *at));
+    Pages::value_type& entry = *slice_at(*at);
     const link::Range positions{*at, *at + std::min(block.id.last - *at, size - *at % size)};
     at = entry.second.samples.keep(block, positions);
     if (positions.last == block.id.last) at.reset();
@@ -323,7 +331,7 @@ void SeenEvents::keep_recent(std::string_view scope, const event::Block& block, 
   }
   if (block.atomic() || block.events <= PageSamples::kKeptLines) return;
   const uint64_t last = last_event_before(block, block.id.last);
-  auto& [name, slice] = *page(slice_name(scope, block, last));
+  auto& [name, slice] = *slice_at(last);
   slice.samples.keep_last(block);
   pin(slice);
   marks.list_.push_back({name, {last, last + 1}});

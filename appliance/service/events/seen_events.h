@@ -162,11 +162,11 @@ class SeenEvents {
   void for_each_part(Pages::value_type& whole, event::BlockKind kind, link::Range range, Visit visit);
   std::vector<link::Range> missing(Pages::value_type& whole, event::BlockKind kind, link::Range range);
   bool belongs_in_parts(const Page& whole, event::BlockKind kind, link::Range range) const;
-  void keep_recent(std::string_view scope, const event::Block& block, Marks& marks);
+  void keep_recent(std::string_view scope, const event::Block& block, uint64_t known_end, Marks& marks);
   template <class Visit>
   void for_each_slice(std::string_view scope, const event::Block& block, Visit visit);
   bool recent_differs(std::string_view scope, const event::Block& block);
-  Pages::iterator page(const std::string& name);
+  Pages::iterator page(const std::string& name, bool may_be_stored = true);
   void pin(Page& page);
   void note(Pages::value_type& entry, link::Range range, Marks& marks);
   void unpin(const std::string& name);
