@@ -100,6 +100,10 @@ def peers(*tables: Tables) -> Tables:
     return {"listener": True, "receiver": {"peer": list(tables)}, "routes": [{"name": "all", "to": [{"mqtt": "{topic}"}]}]}
 
 
+def relay(*routes: Tables) -> Tables:
+    return {"listener": True, "receiver": {}, "routes": [*routes, {"name": "all", "to": [{"mqtt": "{topic}"}]}]}
+
+
 def networks(entries: range) -> list[str]:
     return [*(f"10.{i // 256}.{i % 256}.0/24" for i in entries[1:]), "127.0.0.1"]
 
@@ -147,6 +151,10 @@ CASES = [
          lambda n: peers({"name": "shop-*", "topics": [f"t{i}/#" for i in n]}), over_link=True),
     Case("link: receiver.peer.categories", messages,
          lambda n: peers({"name": "shop-*", "categories": [*(f"c{i}_*" for i in n[1:]), "up"]}), over_link=True),
+    Case("link: route.categories", messages,
+         lambda n: relay({"name": "r", "categories": [f"c{i}_*" for i in n], "to": ["files"]}), over_link=True),
+    Case("link: route", messages,
+         lambda n: relay(*({"name": f"r{i}", "categories": [f"c{i}_*"], "to": ["files"]} for i in n)), over_link=True),
     Case("command: acl import", command("acl", "import", "-", line="user u{}\ntopic write t"), lambda _: broker(authz=DENY)),
     Case("command: users import", command("users", "import", "-", line="u{}:" + HASH), lambda _: broker()),
     Case("command: publish --lines", command("publish", "hall", "--lines", line="{}"), lambda _: broker()),

@@ -21,12 +21,12 @@ RouteTable::RouteTable(const std::vector<Rule>& rules) {
     const size_t of_a = mask_prefix(a.text), of_b = mask_prefix(b.text);
     return of_a != of_b ? of_a > of_b : a.rule < b.rule;
   });
+  for (const Mask& mask : wild_) wild_index_.add(mask.text);
 }
 
 std::optional<RouteTable::Explained> RouteTable::explain(std::string_view category) const {
   if (auto it = exact_.find(category); it != exact_.end()) return Explained{it->second, it->first};
-  for (const Mask& mask : wild_)
-    if (mask_matches(mask.text, category)) return Explained{mask.rule, mask.text};
+  if (const auto found = wild_index_.find(category)) return Explained{wild_[*found].rule, wild_[*found].text};
   if (default_) return Explained{*default_, {}};
   return std::nullopt;
 }

@@ -13,6 +13,7 @@
 #include <unordered_map>
 #include <vector>
 
+#include "base/mask_index.h"
 #include "core/mqtt_topics/filter_index.h"
 
 namespace ph::route {
@@ -27,8 +28,7 @@ class RouteTable {
   /// Rules in the order of the configuration; answers are indexes into them.
   explicit RouteTable(const std::vector<Rule>& rules);
 
-  /// The route of a category; nullopt: there is no default route either. Cost: one look-up, then one comparison per
-  /// mask with '*'. Callers that ask per event keep the answer per category.
+  /// The route of a category; nullopt: there is no default route either.
   std::optional<size_t> of_category(std::string_view category) const;
 
   /// Why: the mask that decided (empty: the default route).
@@ -52,6 +52,7 @@ class RouteTable {
   };
   std::unordered_map<std::string, size_t, Hash, std::equal_to<>> exact_;
   std::vector<Mask> wild_;                            // longest prefix first
+  MaskIndex wild_index_;                              // of wild_
   topics::FilterIndex<std::vector<size_t>> filters_;  // with their rules
   std::optional<size_t> default_;
 };
