@@ -27,6 +27,8 @@ std::string index_key(const TopicRule* topic) {
 
 /// Returns the entries with this level at `offset` of their keys, which are equal before it and longer.
 Entries with_level(Entries entries, size_t offset, ByteView level) {
+  // "#" and "+" sort before most names, so the first entry usually shows that there is none.
+  if (entries.empty() || level < ByteView(&entries.front().key[offset])) return {};
   return std::ranges::equal_range(entries, level, {},
                                   [offset](const RuleIndex::Entry& entry) { return ByteView(&entry.key[offset]); });
 }
@@ -36,7 +38,8 @@ Entries with_level(Entries entries, size_t offset, ByteView level) {
 void walk(Entries entries, size_t offset, std::optional<ByteView> rest, const RuleIndex::Visit& visit) {
   const auto visit_all = [&](Entries some) { std::ranges::for_each(some, std::cref(visit)); };
   if (entries.size() <= kFewEntries || rest == "#") return visit_all(entries);
-  const auto longer = std::ranges::partition_point(entries, [&](const auto& e) { return e.key.size() == offset; });
+  const auto ends_here = [&](const RuleIndex::Entry& entry) { return entry.key.size() == offset; };
+  const auto longer = ends_here(entries.front()) ? std::ranges::partition_point(entries, ends_here) : entries.begin();
   Entries below(longer, entries.end());
   visit_all(with_level(below, offset, "#"));
   if (!rest) return visit_all({entries.begin(), longer});
