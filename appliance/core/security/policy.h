@@ -25,14 +25,18 @@ namespace ph::security {
 
 struct User {
   PasswordHash hash;
-  std::optional<ScramSecret> scram;  // made together with the hash; nullopt: an imported one
-  bool superuser = false;            // no rule is asked
+  // Made together with the hash; null: an imported one. As a member, it would be half of each imported user.
+  std::shared_ptr<const ScramSecret> scram;
+  bool superuser = false;  // no rule is asked
   // Only in the configuration:
   bool disabled = false;
   std::string client_id{};  // if not empty, the only one that the user may have
 
   bool admits(ByteView id) const { return !disabled && (client_id.empty() || client_id == id); }
-  bool operator==(const User&) const = default;
+  bool operator==(const User& other) const {
+    return hash == other.hash && (scram && other.scram ? *scram == *other.scram : scram == other.scram) &&
+           superuser == other.superuser && disabled == other.disabled && client_id == other.client_id;
+  }
 };
 using Users = std::map<std::string, User, std::less<>>;
 

@@ -71,7 +71,7 @@ Result<User> decode_user(ByteView bytes) {
   User out;
   PH_ASSIGN(out.hash, parse_password_hash(hash));
   out.superuser = flags & kSuperuser;
-  if (!scram.empty()) out.scram = parse_scram_secret(scram);
+  if (const auto secret = parse_scram_secret(scram)) out.scram = std::make_shared<const ScramSecret>(*secret);
   if (!scram.empty() && !out.scram) return fail(errors::malformed);
   return out;
 }

@@ -128,8 +128,9 @@ Result<ImportedUser> read_user_object(const json::object& from) {
   if (!parsed) return bad_user("password_hash: " + parsed.error().detail);
   out.user.hash = std::move(*parsed);
   if (const auto scram = find_text(from, "scram")) {
-    out.user.scram = parse_scram_secret(*scram);
-    if (!out.user.scram) return bad_user("scram cannot be read");
+    const auto secret = parse_scram_secret(*scram);
+    if (!secret) return bad_user("scram cannot be read");
+    out.user.scram = std::make_shared<const ScramSecret>(*secret);
   }
   return out;
 }

@@ -38,12 +38,13 @@ security::User make_user(const port::Crypto& crypto, ByteView password, uint32_t
   user.hash.digest = password_digest(crypto, user.hash, password);
   const auto prepared = security::saslprep(password);
   if (!prepared) return user;
-  security::ScramSecret& scram = user.scram.emplace();
+  security::ScramSecret scram;
   scram.iterations = kScramIterations;
   scram.salt = crypto.random(security::kSaltBytes);
   const std::string salted = crypto.pbkdf2(Hash::sha256, *prepared, scram.salt, scram.iterations);
   scram.stored_key = crypto.digest(Hash::sha256, crypto.hmac(Hash::sha256, salted, "Client Key"));
   scram.server_key = crypto.hmac(Hash::sha256, salted, "Server Key");
+  user.scram = std::make_shared<const security::ScramSecret>(std::move(scram));
   return user;
 }
 

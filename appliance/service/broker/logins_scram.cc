@@ -107,7 +107,7 @@ void Logins::finish_scram(ClientConnection& connection, ByteView message) {
   pending.auth_data = std::move(*last);
   // The user may have been deleted or changed since the first message.
   const security::User* user = realm_of(access_.policy(), connection.listener->realm)->user(exchange->first.username);
-  if (!user || user->scram != exchange->secret) return refuse_scram(connection);
+  if (!user || !user->scram || *user->scram != exchange->secret) return refuse_scram(connection);
   Verdict verdict;
   verdict.username = exchange->first.username;
   verdict.superuser = user->superuser;

@@ -210,7 +210,7 @@ TEST_F(AccessStoreTest, what_cannot_be_read_is_counted_and_stays) {
 TEST(Records, come_back_as_they_were_and_no_truncation_is_one) {
   using namespace security;
   User u = user("salt", true);
-  u.scram = ScramSecret{4096, "s", std::string(32, 'x'), std::string(32, 'y')};
+  u.scram = std::make_shared<ScramSecret>(ScramSecret{4096, "s", std::string(32, 'x'), std::string(32, 'y')});
   EXPECT_EQ(decode_user(encode(u)).value(), u);
   Rule r{Permission::deny, Action::subscribe, "user", "client", parse_network("10.0.0.0/8"), {}};
   r.topics = {*parse_topic_rule("eq a/#"), *parse_topic_rule("x/%c")};
