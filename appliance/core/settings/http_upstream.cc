@@ -141,7 +141,7 @@ void check_http_upstream(const Upstream& upstream, const At& at, Diagnostics& ou
   if (upstream.envelope && http.format == PostFormat::otlp)
     out.error(at.place("envelope"), "`envelope` cannot be used with `format = \"otlp\"`",
               "the attributes of each record have its origin");
-  if (at.has("compress") && upstream.compress == LinkCompress::automatic)
+  if (at.has("compress") && at.value("compress")->text == "auto")
     out.error(at.place("compress"), "HTTP servers accept only \"zstd\", \"gzip\" or \"none\"");
   if (!upstream.login.token.empty() && !upstream.login.username.empty())
     out.error(at.place("token"), "`token` and `username` are both there", "a request has one of them");

@@ -60,6 +60,8 @@ TEST(HttpUpstream, that_cannot_work_are_refused) {
     EXPECT_FALSE(outcome.settings) << keys;
     EXPECT_THAT(outcome.to_string("f"), HasSubstr(message));
   }
+  // An unknown value has its own error, and a second one would mislead.
+  EXPECT_THAT(parse_posts(address + "compress = \"zst\"\n").to_string("f"), Not(HasSubstr("accept only")));
 }
 
 }  // namespace

@@ -58,7 +58,7 @@ void check_kafka_upstream(const Upstream& upstream, const At& at, Diagnostics& o
     out.error(at.place(at.has("username") ? "username" : "password"), "`username` and `password` need each other");
   if (at.has("sasl") && upstream.login.username.empty())
     out.error(at.place("sasl"), "`sasl` needs `username` and `password`");
-  if (at.has("compress") && upstream.compress == LinkCompress::automatic)
+  if (at.has("compress") && at.value("compress")->text == "auto")
     out.error(at.place("compress"), "Kafka accepts only \"zstd\", \"gzip\" or \"none\"");
 }
 
