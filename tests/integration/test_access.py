@@ -267,6 +267,14 @@ def test_rules_of_mosquitto_are_imported(gateway, tmp_path):
     assert "is not topic, user or pattern" in cli(node, "acl", "import", str(file), code=2)
 
 
+def test_the_list_tells_a_rule_for_anonymous_clients_from_one_for_all(gateway, tmp_path):
+    node = gateway({"authz": {"no_match": "deny"}})
+    (file := tmp_path / "acl").write_text("topic read public/#\npattern write devices/%c/state\n")
+    cli(node, "acl", "import", str(file))
+    (anonymous,) = [line for line in cli(node, "acl", "list").splitlines() if "(anonymous)" in line]
+    assert "public/#" in anonymous
+
+
 def test_a_repeated_import_adds_only_the_new_rules(gateway, tmp_path):
     node = gateway({"authz": {"no_match": "deny"}})
     file, rules = tmp_path / "acl", "user eva\ntopic plant/#\ntopic deny plant/geheim/ä\npattern write devices/%c/state\n"

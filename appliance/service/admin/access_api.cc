@@ -45,7 +45,7 @@ constexpr Column<ShownUser> kUserColumns[] = {
     {"is_superuser", "boolean", "Whether no access rule applies.", PH_VALUE(row.of.superuser)},
     {"algorithm", "string", "Hash of the password.", PH_VALUE(row.of.hash.algorithm())},
     {"iterations", "integer", "Of the hash.", PH_VALUE(row.of.hash.iterations)},
-    {"scram", "boolean", "Whether the user can log in by SCRAM.", PH_VALUE(row.of.scram.has_value())},
+    {"scram", "boolean", "Whether the user can log in by SCRAM.", PH_VALUE(row.of.scram != nullptr)},
     {"origin", "config|api", R"("config" or "api".)", PH_VALUE(row.origin)},
 };
 
@@ -491,7 +491,17 @@ Result<std::string> users_text(std::string_view document) {
 }
 
 Result<std::string> rules_text(std::string_view document) {
-  return table_text<kRuleColumns>(document,
+  // An empty cell means that the rule applies to all clients, so each condition needs words.
+  json::value list = parse_json(document);
+  if (json::value* const data = list.is_object() ? list.get_object().if_contains("data") : nullptr;
+      data && data->is_array())
+    for (json::value& each : data->get_array()) {
+      json::object* const rule = each.if_object();
+      if (rule && find_text(*rule, "username") == "") (*rule)["username"] = "(anonymous)";
+      if (const auto characters = rule ? find_text(*rule, "name_has") : std::nullopt)
+        (*rule)["clientid"] = text_field(*rule, "clientid") + "(a name with one of " + *characters + ")";
+    }
+  return table_text<kRuleColumns>(json_text(list),
                                   {{"id", "id"},
                                    {"permission", "permission"},
                                    {"action", "action"},
