@@ -135,13 +135,14 @@ void FleetDesk::add_routes(http::Router& router) {
     if (!own || io::names_host(pem, host)) return {};
     return own->names.empty() ? own->name : join_texts(own->names);
   };
+  const auto link = [this] { return parts_.in_use().receiver ? parts_.in_use().receiver->link : ""; };
   const auto has_grant = [this](const std::string& names) {
     const settings::Peer* const rule = peer_rule(names);
     return rule && fleet::grants_commands(rule->commands);
   };
   fleet::add_enrolment_routes(
       router, {enrolments_, parts_.revocations, tables_, parts_.ports.crypto, parts_.ports.loop, authorities,
-               [this] { return parts_.in_use().fleet.keys; }, names_without, has_grant,
+               [this] { return parts_.in_use().fleet.keys; }, names_without, link, has_grant,
                std::bind_front(&FleetTakeover::present_addresses, &parts_.takeover)});
 }
 

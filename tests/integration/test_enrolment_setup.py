@@ -153,6 +153,8 @@ def test_an_invitation_warns_of_an_address_that_the_certificate_lacks(shops):
     for words in (["LOCALHOST"], ["link.fra.example"], ["[0:0::1]"], ["relay.example", "--unchecked"]):
         done = invite(*words)
         assert done.returncode == 0 and "warning" not in done.stderr
+    done = run(manager, "fleet", "invite", "shop-1", "--address", "link.fra.example:1")
+    assert done.returncode == 0 and f"warning: the manager listens on port {manager.link_port}" in done.stderr
     shops.add_relay().start()
     fleet.wait_states(manager, {"relay": "online"})
     done = invite("relay.example")

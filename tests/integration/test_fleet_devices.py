@@ -46,6 +46,7 @@ def test_a_device_works_only_at_its_shop_until_it_is_revoked(shops, devices):
     assert not devices.add("shop-1", "press")["changed"]
     assert Api(port, add_key(manager, "viewer", "viewer")).ask("DELETE", "/api/v5/fleet/devices/shop-1/press")[0] == 403
     assert "--unlisted" in run(manager, "fleet", "devices", "revoke", "shop-1", "pres").stderr
+    assert "gateway shop-11" in run(manager, "fleet", "devices", "revoke", "shop-11", "press").stderr
     assert devices.revoke("shop-1", "press")["changed"] and not devices.revoke("shop-1", "press")["changed"]
     assert manager.request("DELETE", "/fleet/devices/shop-2/till").status == 200
     devices.settle(10)

@@ -155,7 +155,7 @@ void revoke_device(const http::ExchangePtr& exchange, const DeviceApi& api) {
   const std::string* const flag = exchange->query().find("unlisted");
   const bool unlisted = flag && *flag == "true";
   std::vector<std::string> gateways = gateways_of_device(api.desk, mask, name, unlisted);
-  if (gateways.empty() && unlisted)
+  if (gateways.empty() && (unlisted || gateways_of_device(api.desk, mask, name, true).empty()))
     return refuse_device_change(exchange, {access::errors::not_found, "gateway " + mask});
   if (gateways.empty())
     return exchange->respond(404, admin::error_json("NOT_FOUND", "the list of " + mask + " has no device " + name +

@@ -114,6 +114,9 @@ Result<json::array> check_addresses(const json::object& body, const EnrolmentApi
     const auto parsed = settings::parse_host_port(address, false);
     if (!parsed) return fail(kBadInvitation, "address " + settings::in_quotes(address) + ": " + parsed.error());
     const std::string names = api.names_without(parsed->host);
+    if (const auto own = settings::parse_host_port(api.link(), true); names.empty() && own && own->port != parsed->port)
+      out.emplace_back(fmt::format("the manager listens on port {}; the gateway connects only if {} is forwarded there",
+                                   own->port, address));
     if (names.empty()) continue;
     out.emplace_back(fmt::format(
         "the manager's certificate is for {}, not for {}; the gateway connects only if this is another node, whose "

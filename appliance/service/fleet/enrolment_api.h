@@ -24,6 +24,7 @@ struct EnrolmentApi {
   std::function<std::vector<std::string>()> plan_keys;  // fleet.keys
   /// Returns the names in this node's certificate if they do not include the host; otherwise an empty text.
   std::function<std::string(const std::string& host)> names_without;
+  std::function<std::string()> link;  // receiver.link
   /// Returns true if the gateways of this name or pattern may get the commands of core/fleet/first_tables.h.
   std::function<bool(const std::string& names)> has_grant;
   /// Replaces the addresses of a manager from which this node has taken over.
