@@ -305,11 +305,11 @@ void DurableSessions::wake(session::Session& session) {
   mark_dirty();
 }
 
-void DurableSessions::after(uint64_t turn, port::Task then) {
+void DurableSessions::after(uint64_t turn, port::Task then, bool spaced) {
   if (may_send(turn)) return then();
   if (!waiting_.empty()) turn = std::max(turn, waiting_.back().first);  // not before those that wait already
   waiting_.emplace_back(turn, std::move(then));
-  if (shares_syncs && !hurry_) hurry_ = sharing.hurry();
+  if (shares_syncs) spaced ? hurry_.begin_spaced() : hurry_.begin();
   if (turn == turn_) mark_dirty();
 }
 
@@ -335,7 +335,7 @@ void DurableSessions::on_durable(uint64_t turn) {
     waiting_.pop_front();
     then();
   }
-  if (waiting_.empty()) hurry_.reset();
+  if (waiting_.empty()) hurry_.end();
 }
 
 // --- reading

@@ -99,7 +99,8 @@ class DurableSessions final : public session::Keeper, public session::MessageNum
   /// Returns the number of added queue entries. It shows whether a message reached a durable session here.
   uint64_t added() const { return added_; }
   /// Runs `then` when the turn is on disk; at once if it is, or if clients do not wait for the disk.
-  void after(uint64_t turn, port::Task then);
+  /// `spaced`: the sync may wait some milliseconds for further tasks (WorkerHurry).
+  void after(uint64_t turn, port::Task then, bool spaced = false);
   /// Does the same even if clients do not wait for the disk.
   void once_durable(uint64_t turn, port::Task then);
   /// Reports that this worker's sessions have all messages of `source` up to the sequence.
@@ -155,7 +156,7 @@ class DurableSessions final : public session::Keeper, public session::MessageNum
   std::map<uint64_t, Tapping> tapping_;                        // by uid
   std::deque<std::pair<uint64_t, session::Session*>> waking_;  // by turn
   std::deque<std::pair<uint64_t, port::Task>> waiting_;        // by turn
-  SyncSharing::Hurry hurry_;                                   // while waiting_ has tasks
+  WorkerHurry hurry_{sharing, loop_};                          // while waiting_ has tasks
   uint64_t numbers_next_ = 0;
   uint64_t numbers_end_ = 0;
 };

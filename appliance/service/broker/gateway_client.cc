@@ -249,11 +249,14 @@ void GatewayClient::take(const session::MessagePtr& message, const session::Copy
   // The entry, and the acknowledgements that made room for it, must be on disk. After a crash or a failover, the
   // session then repeats at most one window of commands, under the same sequences.
   ++awaiting_disk_;
-  context.durable->after(context.durable->turn(), [slot = slot_, command = std::move(command)]() mutable {
+  auto stored = [slot = slot_, command = std::move(command)]() mutable {
     if (!*slot) return;
     --(*slot)->awaiting_disk_;
     (*slot)->pass_on(std::move(command));
-  });
+  };
+  // With a backlog, each wait would leave the window of the channel unused.
+  const bool spaced = sent_.size() <= link::kCommandsInFlightMax / 2;
+  context.durable->after(context.durable->turn(), std::move(stored), spaced);
 }
 
 /// The datacenter loads a price list with QoS 0 faster than the link carries it. The session drops such messages, but a

@@ -27,4 +27,22 @@ void SyncSharing::commit(port::WriteBatch entries, port::Task done, bool may_sha
   });
 }
 
+void WorkerHurry::begin() {
+  if (timer_) timer_->cancel();
+  if (hurry_) return;
+  hurry_ = sharing_.hurry();
+  next_ = loop_.now() + kSpacing;
+}
+
+void WorkerHurry::begin_spaced() {
+  if (hurry_ || loop_.now() >= next_) return begin();
+  if (!timer_) timer_ = loop_.make_timer();
+  if (!timer_->pending()) timer_->start(next_ - loop_.now(), [this] { begin(); });
+}
+
+void WorkerHurry::end() {
+  if (timer_) timer_->cancel();
+  hurry_.reset();
+}
+
 }  // namespace ph::broker

@@ -40,4 +40,28 @@ class SyncSharing {
   const std::shared_ptr<State> state_ = std::make_shared<State>();
 };
 
+/// The Hurry of a worker's waiting tasks. Worker's loop.
+///
+/// An application sends a thousand commands a second. With a sync for each at both ends of the link, a command costs
+/// four times as much as a message. But a door must not wait 100 ms for a shared sync. So a single command is synced at
+/// once, and those that follow it closely are synced together, and then reach the gateway together.
+class WorkerHurry {
+ public:
+  static constexpr Duration kSpacing = std::chrono::milliseconds(8);
+
+  WorkerHurry(SyncSharing& sharing, port::Loop& loop) : sharing_(sharing), loop_(loop) {}
+
+  void begin();
+  /// Begins kSpacing after the last time, or now if that has passed.
+  void begin_spaced();
+  void end();
+
+ private:
+  SyncSharing& sharing_;
+  port::Loop& loop_;
+  SyncSharing::Hurry hurry_;
+  Instant next_{};
+  std::unique_ptr<port::Timer> timer_;  // made on the worker's thread, at its first use
+};
+
 }  // namespace ph::broker
