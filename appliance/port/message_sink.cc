@@ -5,6 +5,13 @@
 
 namespace ph::port {
 
+void MessageTap::take_all(MessageRun run, PartDone done) {
+  for (size_t i = 0; i < run.messages.size(); ++i) {
+    run.messages[i].publisher = run.publisher;
+    take(std::move(run.messages[i]), {}, [done, i](const Result<>& outcome) { done(i, 1, outcome.has_value()); });
+  }
+}
+
 void MessageSink::publish_all(std::span<const Message> messages, std::move_only_function<void(Refused)> done) {
   PH_ASSERT(!messages.empty(), "the last answer runs `done`");
   struct Answers {

@@ -73,6 +73,12 @@ struct Message {
   bool keeps_command = false;  // to a sink: it is not retained in the place of a message that may become a command
 };
 
+/// Consecutive messages of one client, all with QoS 1 and without the retain flag.
+struct MessageRun {
+  Message::Publisher publisher;  // replaces that of each message
+  std::vector<Message> messages;
+};
+
 constexpr Message::Offer offer_of(bool offered, bool second_hand) {
   if (!offered) return Message::Offer::none;
   return second_hand ? Message::Offer::second_hand : Message::Offer::first_hand;
@@ -99,6 +105,9 @@ class MessageTap {
   /// 5 client.
   /// `with`: store entries that are committed atomically with the message, such as the packet id of a QoS 2 message.
   virtual void take(Message message, WriteBatch with, std::move_only_function<void(Result<>)> done) = 0;
+  /// Does the same for each message of a run. `done` runs once for each of the parts into which the tap divides it.
+  using PartDone = std::function<void(size_t first, size_t count, bool stored)>;
+  virtual void take_all(MessageRun run, PartDone done);
   /// After a restart: continues to wait for the state under a far_key. `done` runs on the event plane's loop when the
   /// message has arrived, or if that state no longer exists.
   virtual void resume_far(std::string waits_for, Task done) {

@@ -1,10 +1,13 @@
 """Under a steady load, acknowledgements share their syncs, and none precedes its sync. Observed in the system calls."""
+import contextlib
 import itertools
 import re
 import time
 
 from harness import readers, wire
 from harness.client import Session
+from harness.path_audit import metrics
+from harness.shops import DOOR, SHOPS, Shops, expect, wait_subscribed
 from harness.system_calls import SENDS, WRITES, Trace, needs_strace
 from harness.waiting import wait_until
 
@@ -107,6 +110,51 @@ def test_messages_without_a_subscriber_at_their_gateway_are_synced_first_and_arr
     subscriber.subscribe("shop/#", 0)
     devices.publish(1)
     assert subscriber.message().payload == devices.sent[-1]
+
+
+def test_bursts_of_one_device_are_synced_first_and_keep_their_order(net):
+    """Messages without a local subscriber travel in runs. The others, and a DISCONNECT behind them, must not overtake."""
+    far, edge = sites(net)
+    remote, local = (Session(node.mqtt_port, "subscriber", clean=True) for node in (far, edge))
+    remote.subscribe("shop/#", 0)
+    local.subscribe("shop/local", 0)
+    device, sent = Session(edge.mqtt_port, "device", clean=True), [b"reading-%05d" % n for n in range(1, MESSAGES + 1)]
+    packets = [wire.publish(4, "shop/far" if n % 7 else "shop/local", payload, 1, n) for n, payload in enumerate(sent, 1)]
+    with Trace(edge) as trace:
+        for first in range(0, MESSAGES - 20, 20):
+            device.send(b"".join(packets[first:first + 20]))
+            for number in range(first + 1, first + 21):
+                device.expect("puback", id=number)
+    assert acknowledged_after_their_syncs(trace.calls) == MESSAGES - 20
+    device.send(b"".join(packets[-20:]) + wire.disconnect(4))
+    assert [remote.message().payload for _ in sent] == sent
+
+
+def groups(node):
+    return int(re.search(r'commit_duration_seconds_count{store="events"} (\d+)', metrics(node))[1])
+
+
+def test_commands_in_quick_succession_share_their_syncs(net):
+    with contextlib.closing(Shops(net)) as shops:
+        centre = shops.datacenter(SHOPS)
+        gateway = shops.gateway(centre)
+        wait_subscribed(gateway)
+        device, sent = shops.client(gateway, DOOR), [b"%d" % number for number in range(3000)]
+        application = Session(centre.mqtt_port, "application", clean=True)
+
+        def publish(numbers):
+            """Returns the number of intervals of 8 ms that the application has taken."""
+            began = time.monotonic()
+            for number in numbers:
+                application.send(wire.publish(4, DOOR, sent[number], 1, number + 1))
+                time.sleep(0.001)
+            intervals = (time.monotonic() - began) / 0.008
+            expect(device, *sent[:numbers.stop])
+            return intervals
+        publish(range(2000))  # a connection is answered at once in its first second
+        before = groups(gateway)
+        intervals = publish(range(2000, 3000))
+        assert 0 < groups(gateway) - before <= 4 * intervals, "each batch is stored, published and deleted in a few groups"
 
 
 def test_retained_messages_for_an_offline_session_share_their_syncs(net):

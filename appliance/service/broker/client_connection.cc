@@ -197,7 +197,7 @@ void ClientConnection::on_end(const session::ChannelEnd& end) {
     log_debug(
         "client_disconnected",
         {{"client_id", client->session->client_id()}, {"address", peer().address}, {"reason", mqtt::name(end.reason)}});
-  worker_.publishing().end_preload(*this);
+  worker_.publishing().on_end(*this);
   ClientEvents& events = worker_.sessions().client_events();
   const ClientEvents::Event event = events.disconnected(*this, end);
   worker_.sessions().on_disconnect(*this, end);

@@ -2,7 +2,6 @@
 
 #include <utility>
 
-#include "codec/event/source.h"
 #include "codec/mqtt/retained_refusal.h"
 #include "codec/mqtt/text.h"
 
@@ -103,6 +102,11 @@ std::optional<ReasonCode> PublishHandler::accept(ClientConnection& connection, u
 ReasonCode PublishHandler::answer_now(const ClientConnection& connection, const Fanout& fanout) const {
   const bool v5 = connection.version() == mqtt::Version::v5;
   return fanout.any_receiver || !v5 ? ReasonCode::success : ReasonCode::no_matching_subscribers;
+}
+
+void PublishHandler::on_end(ClientConnection& connection) {
+  end_preload(connection);
+  runs_.flush();
 }
 
 // --- large messages in a cluster
@@ -231,9 +235,14 @@ void PublishHandler::tap(ClientConnection& connection, uint16_t packet_id, const
   const bool stored = view.qos == 2 && connection.client->durable;
   const session::MessagePtr message = stored ? storable() : outgoing_.share();
   port::Message event = event_of(*message, context_.loop.now());
-  const session::Session& publisher = *connection.client->session;
-  event.publisher.source =
-      event::encode_source({.user = publisher.owner().username, .client_id = publisher.client_id()});
+  const Duration wait = view.qos == 1 ? sync_wait(connection) : Duration();
+  // Without a subscriber here, a message counts as routed when it arrives. So this worker need not be woken when it is
+  // written, but only for its PUBACK.
+  if (view.qos == 1 && !view.retain && !context_.hub && !router_.has_subscriber(view.topic))
+    return runs_.add(connection, packet_id, std::move(event), wait);
+  runs_.flush();
+  event.publisher = publisher_of(connection, view.qos);
+  event.publisher.sync_wait = wait;
   if (view.qos == 0) {
     router_.route(outgoing_, connection.client);
     if (connection.listener->reports_refusals()) return tap_reporting(connection, std::move(event));
@@ -243,21 +252,12 @@ void PublishHandler::tap(ClientConnection& connection, uint16_t packet_id, const
   }
   const uint64_t uid = connection.client->uid;
   port::WriteBatch with;
-  if (connection.version() != mqtt::Version::v5) {
-    if (!connection.unseen.tap_refused) connection.unseen.tap_refused = std::make_shared<bool>(false);
-    event.publisher.refused = connection.unseen.tap_refused;
-  }
-  if (!connection.unseen.latest_far) connection.unseen.latest_far = std::make_shared<std::weak_ptr<void>>();
-  event.publisher.latest_far = connection.unseen.latest_far;
   if (stored) {
     with = context_.durable->recording(uid, packet_id, *message);
     event.far_key = session::keys::far(uid, packet_id);
   }
   const PublishResult accepted{uid, packet_id, message->qos, true, stored ? message->number : 0, stored};
-  if (view.qos == 1) event.publisher.sync_wait = sync_wait(connection);
-  if (view.qos == 1 && !view.retain && !context_.hub && !router_.has_subscriber(view.topic))
-    return tap_only(std::move(event), connection.client->session->key(), accepted);
-  if (event.publisher.sync_wait > Duration::zero())
+  if (wait > Duration::zero())
     return tap_sharing_sync(std::move(event), std::make_shared<Tapped>(Tapped{connection.client->session->key(),
                                                                               message, accepted, std::move(place)}));
   context_.tap->take(
@@ -268,16 +268,6 @@ void PublishHandler::tap(ClientConnection& connection, uint16_t packet_id, const
         result.accepted = outcome.has_value();
         context_.loop.post([this, message, key, result, held = std::move(place)] { on_tapped(key, message, result); });
       });
-}
-
-/// Stores a message that has no subscriber here, as most messages of a gateway. It counts as routed when it arrives, so
-/// this worker need not be woken when it is written, but only for its PUBACK.
-void PublishHandler::tap_only(port::Message event, std::string key, const PublishResult& accepted) {
-  context_.tap->take(std::move(event), {}, [this, key = std::move(key), accepted](const Result<>& outcome) mutable {
-    PublishResult result = accepted;
-    result.accepted = outcome.has_value();
-    context_.loop.post([this, of = std::move(key), result] { results_.finish(of, result); });
-  });
 }
 
 /// Ends the connection if a route refuses a message with QoS 0. `posthouse publish` takes the answer to its next ping

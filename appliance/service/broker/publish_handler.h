@@ -27,6 +27,7 @@
 #include "service/broker/publish_results.h"
 #include "service/broker/read_pauses.h"
 #include "service/broker/router.h"
+#include "service/broker/tap_runs.h"
 
 namespace ph::broker {
 
@@ -38,9 +39,8 @@ class PublishHandler {
 
   /// Returns the answer; nullopt: PublishResults sends it later.
   std::optional<mqtt::ReasonCode> on_publish(ClientConnection& connection, const mqtt::Publish& publish);
-  /// Continues with the message that waits for its preload, if there is one. Call before the connection loses its
-  /// session.
-  void end_preload(ClientConnection& connection);
+  /// Continues with the messages of the connection that wait here. Call it before the connection loses its session.
+  void on_end(ClientConnection& connection);
   /// Publishes a message of an operator. `done` runs when it is on disk, if a durable session or a route gets it, with
   /// whether anything gets it. Errors: broker.busy, and those of the tap; the message was then not published.
   void publish(std::shared_ptr<session::Message> message, std::function<void(Result<bool>)> done);
@@ -68,6 +68,7 @@ class PublishHandler {
   };
 
   bool begin_preload(ClientConnection& connection, uint16_t packet_id, const RetainedPlace& place);
+  void end_preload(ClientConnection& connection);
   std::optional<mqtt::ReasonCode> accept(ClientConnection& connection, uint16_t packet_id,
                                          const session::MessageView& view, RetainedPlace place);
   std::optional<mqtt::ReasonCode> rename(ClientConnection& connection, session::MessageView& view,
@@ -81,7 +82,6 @@ class PublishHandler {
   mqtt::ReasonCode answer_now(const ClientConnection& connection, const Fanout& fanout) const;
 
   void tap(ClientConnection& connection, uint16_t packet_id, const session::MessageView& view, RetainedPlace place);
-  void tap_only(port::Message event, std::string key, const PublishResult& accepted);
   void tap_reporting(ClientConnection& connection, port::Message event);
   Duration sync_wait(ClientConnection& connection) const;
   void tap_sharing_sync(port::Message event, std::shared_ptr<Tapped> tapped);
@@ -104,6 +104,7 @@ class PublishHandler {
   DelayedPublisher& delayed_;
   ReadPauses& pauses_;
   Backpressure& backpressure_;
+  TapRuns runs_{context_, results_};
   std::map<uint64_t, Preloading> preloading_;  // by connection
   session::Outgoing outgoing_;
   std::string properties_;  // buffers of the message that is being handled

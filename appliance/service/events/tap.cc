@@ -53,12 +53,12 @@ std::optional<Instant> Tap::Waiting::part_done(const Result<>& part) {
   return earliest;
 }
 
-std::optional<event::Block> Tap::filtered(size_t route, event::Block message, EntryFilters::Dropped& dropped) const {
+bool Tap::filter(size_t route, event::Block& message, EntryFilters::Dropped& dropped) const {
   message.category = routes_[route].category;
-  if (!filters_ || !filters_->filter_of(route)) return message;
-  if (!filters_->filter_message(route, message.category, message.payload, dropped)) return std::nullopt;
+  if (!filters_ || !filters_->filter_of(route)) return true;
+  if (!filters_->filter_message(route, message.category, message.payload, dropped)) return false;
   intake::mask_context(*filters_->filter_of(route), message);
-  return message;
+  return true;
 }
 
 /// Takes the texts from the message.
@@ -87,84 +87,136 @@ std::optional<event::Block> Tap::block_of(size_t route, port::Message message) c
       message.topic.size() + message.properties.size() + message.payload.size() > kMessageMax)
     return std::nullopt;
   EntryFilters::Dropped not_counted;  // they were counted when the message was published
-  auto block = filtered(route, head_of(message), not_counted);
-  return block && block->stamp == message.stamp ? block : std::nullopt;  // a mask in the topic removes the stamp
+  event::Block block = head_of(message);
+  // A mask in the topic removes the stamp.
+  if (!filter(route, block, not_counted) || block.stamp != message.stamp) return std::nullopt;
+  return block;
+}
+
+/// Messages that are in the logs of their routes, and share one request to the committer.
+struct Tap::Appended {
+  size_t messages = 0;
+  size_t bytes = 0;
+  uint8_t qos = 0;
+  bool retain = false;
+  bool copied = false;  // their acknowledgement waits for the copy of a spool
+  std::vector<commit::Participant*> needs{};
+  FarParts far{};
+  EntryFilters::Dropped dropped{};
+};
+
+/// Counts a refusal.
+Result<> Tap::admit(const port::Message& message, const port::Message::Publisher& publisher,
+                    std::span<const size_t> matching) {
+  const auto refuse = [&](ErrorCode code, const std::string& why) {
+    ++counters_.refused;
+    if (publisher.refused) *publisher.refused = true;
+    return fail(code, why);
+  };
+  if (publisher.refused && *publisher.refused)
+    return refuse(spool::errors::full, "an earlier message of the publisher was refused");
+  for (const size_t i : matching)
+    if (routes_[i].full() || !routes_[i].room() || routes_[i].parked_full(message.topic))
+      return refuse(spool::errors::full, routes_[i].name);
+  if (message.qos == 0 && waiting_bytes_ > limits::kTapBytesMax) {
+    ++counters_.shed;
+    return refuse(spool::errors::full, "the disk does not keep up");
+  }
+  // Messages that do not fit into a link frame are refused here, while the publisher can still be informed.
+  if (message.topic.size() + message.properties.size() + message.payload.size() > kMessageMax)
+    return refuse(port::errors::never_taken, message.topic);
+  return {};
 }
 
 void Tap::take(port::Message message, port::WriteBatch with, std::move_only_function<void(Result<>)> done) {
-  if (message.publisher.refused) {
-    if (*message.publisher.refused) {
-      ++counters_.refused;
-      return done(fail(spool::errors::full, "an earlier message of the publisher was refused"));
+  const std::vector<size_t> matching = match_(message.topic);
+  if (Result<> admitted = admit(message, message.publisher, matching); !admitted) return done(std::move(admitted));
+  Appended appended;
+  append(message, matching, appended);
+  if (!appended.far.empty() && !message.far_key.empty()) with.put(message.far_key, encode(appended.far));
+  commit(std::move(appended), std::move(message.publisher), std::move(with), std::move(done));
+}
+
+/// A part ends before a refused message, so that the answers keep their order. It also ends with each message of a far
+/// route, whose PUBACK must not wait for the paths of later ones.
+void Tap::take_all(port::MessageRun run, const port::MessageTap::PartDone& done) {
+  Appended part;
+  const auto end_part = [&](size_t end) {
+    const size_t count = part.messages;
+    if (count == 0) return;
+    commit(std::exchange(part, {}), run.publisher, {},
+           [done, first = end - count, count](const Result<>& outcome) { done(first, count, outcome.has_value()); });
+  };
+  for (size_t i = 0; i < run.messages.size(); ++i) {
+    port::Message& message = run.messages[i];
+    const std::vector<size_t> matching = match_(message.topic);
+    const bool admitted = admit(message, run.publisher, matching).has_value();
+    if (!admitted || std::ranges::any_of(matching, [this](size_t route) { return routes_[route].far; })) end_part(i);
+    if (!admitted) {
+      done(i, 1, false);
+      continue;
     }
-    done = [refused = message.publisher.refused, then = std::move(done)](Result<> outcome) mutable {
-      if (!outcome) *refused = true;
-      then(std::move(outcome));
-    };
+    message.publisher.source = run.publisher.source;
+    append(message, matching, part);
+    if (!part.far.empty()) end_part(i + 1);
   }
-  std::vector<size_t> matching = match_(message.topic);
-  for (size_t i : matching)
-    if (routes_[i].full() || !routes_[i].room() || routes_[i].parked_full(message.topic)) {
-      ++counters_.refused;
-      return done(fail(spool::errors::full, routes_[i].name));
-    }
-  if (message.qos == 0 && waiting_bytes_ > limits::kTapBytesMax) {
-    ++counters_.refused;
-    ++counters_.shed;
-    return done(fail(spool::errors::full, "the disk does not keep up"));
-  }
-  // Messages that do not fit into a link frame are refused here, while the publisher can still be informed.
-  if (message.topic.size() + message.properties.size() + message.payload.size() > kMessageMax) {
-    ++counters_.refused;
-    return done(fail(port::errors::never_taken, message.topic));
-  }
-  const std::string far_key = std::move(message.far_key);
+  end_part(run.messages.size());
+}
+
+void Tap::append(port::Message& message, std::span<const size_t> matching, Appended& to) {
   event::Block block = head_of(message);
   block.id = {self_, ingress_, next_number_, next_number_ + 1};
   ++next_number_;
-
-  auto waiting = std::make_shared<Waiting>();
-  waiting->done = std::move(done);
-  waiting->parts = 1;  // the commit; one more for each far route
-  if (block.retain) waiting->retained_at = loop_.now();
-  std::vector<commit::Participant*> needs;
-  FarParts far;
-  bool copied = false;
-  EntryFilters::Dropped dropped;
-  const uint8_t qos = block.qos;
-  const size_t bytes =
-      matching.size() * (kMessageCost + block.topic.size() + block.properties.size() + block.payload.size());
-  for (size_t i : matching) {
+  ++to.messages;
+  to.bytes += matching.size() * (kMessageCost + block.topic.size() + block.properties.size() + block.payload.size());
+  to.qos = block.qos;
+  to.retain = block.retain;
+  for (const size_t i : matching) {
     TapRoute& route = routes_[i];
-    const auto stored = filtered(i, i == matching.back() ? std::exchange(block, {}) : block, dropped);
-    if (!stored) continue;
-    copied = copied || (route.copied && qos > 0);
-    uint64_t sequence = route.log->append(Slice(event::encode(*stored)), 1, stored->accepted_at);
-    needs.push_back(route.log);
-    if (!route.far) continue;
-    ++waiting->parts;
-    far_[route.name].emplace(sequence, waiting);
-    far.emplace_back(&route.name, sequence);
+    // A filter changes the block, so each route but the last one needs a copy.
+    std::optional<event::Block> copy = i == matching.back() ? std::nullopt : std::optional(block);
+    event::Block& stored = copy ? *copy : block;
+    if (!filter(i, stored, to.dropped)) continue;
+    to.copied = to.copied || (route.copied && to.qos > 0);
+    const uint64_t sequence = route.log->append(Slice(event::encode(stored)), 1, stored.accepted_at);
+    if (std::ranges::count(to.needs, route.log) == 0) to.needs.push_back(route.log);
+    if (route.far) to.far.emplace_back(&route.name, sequence);
   }
+}
+
+void Tap::commit(Appended appended, port::Message::Publisher publisher, port::WriteBatch with,
+                 std::move_only_function<void(Result<>)> done) {
+  auto waiting = std::make_shared<Waiting>();
+  if (publisher.refused)
+    waiting->done = [refused = std::move(publisher.refused), then = std::move(done)](Result<> outcome) mutable {
+      if (!outcome) *refused = true;
+      then(std::move(outcome));
+    };
+  else
+    waiting->done = std::move(done);
+  waiting->parts = 1 + appended.far.size();  // the commit, and each far route
+  if (appended.retain) waiting->retained_at = loop_.now();
+  for (const auto& [route, sequence] : appended.far) far_[*route].emplace(sequence, waiting);
   // Far acknowledgements come in any order, as when a relay has lost a message. Subscribers here need the publisher's.
-  if (const auto& latest = message.publisher.latest_far; latest && !far.empty()) {
+  if (const auto& latest = publisher.latest_far; latest && !appended.far.empty()) {
     const auto earlier = std::static_pointer_cast<Waiting>(std::exchange(*latest, waiting).lock());
     if (earlier && earlier->parts > 0) ++(earlier->next = waiting)->parts;
   }
-  if (!far.empty() && !far_key.empty()) with.put(far_key, encode(far));
-  auto counted = dropped.empty() ? nullptr : filters_->count(std::move(dropped), with);
-  waiting_bytes_ += bytes;
+  auto counted = appended.dropped.empty() ? nullptr : filters_->count(std::move(appended.dropped), with);
+  waiting_bytes_ += appended.bytes;
   ++writing_;
   // A subscriber here gets a message of a far route only with its acknowledgement.
-  commit::Sharing sharing{.wait_max = message.publisher.sync_wait, .batches = far.empty()};
-  if (far.empty() && message.publisher.written) sharing.written = std::move(message.publisher.written);
-  auto committed = [this, alive = alive_, waiting, bytes, copied, far = std::move(far),
+  commit::Sharing sharing{
+      .wait_max = publisher.sync_wait, .batches = appended.far.empty(), .events = appended.messages};
+  if (appended.far.empty() && publisher.written) sharing.written = std::move(publisher.written);
+  auto committed = [this, alive = alive_, waiting, messages = appended.messages, bytes = appended.bytes,
+                    copied = appended.copied, far = std::move(appended.far),
                     counted = std::move(counted)](const Result<>& outcome) {
     if (counted) counted(outcome.has_value());
     if (!*alive) return;
     waiting_bytes_ -= bytes;
     --writing_;
-    ++(outcome ? counters_.events : counters_.refused);
+    (outcome ? counters_.events : counters_.refused) += messages;
     if (!outcome)
       for (const auto& [route, sequence] : far) forget_far(*route, sequence, waiting, outcome);
     if (!outcome || !copied)
@@ -172,10 +224,11 @@ void Tap::take(port::Message message, port::WriteBatch with, std::move_only_func
     else
       committer_.copies().wait([waiting] { waiting->part_done({}); });
   };
-  if (qos == 1)
-    return committer_.request_shared(std::move(needs), std::move(with), std::move(committed), std::move(sharing));
-  committer_.request(std::move(needs), std::move(with), std::move(committed),
-                     qos == 0 ? commit::Sync::later : commit::Sync::awaited);
+  if (appended.qos == 1)
+    return committer_.request_shared(std::move(appended.needs), std::move(with), std::move(committed),
+                                     std::move(sharing));
+  committer_.request(std::move(appended.needs), std::move(with), std::move(committed),
+                     appended.qos == 0 ? commit::Sync::later : commit::Sync::awaited);
 }
 
 bool Tap::pass_on(event::Block block, const std::string& topic, const std::string& route,
@@ -206,9 +259,9 @@ bool Tap::pass_on(event::Block block, const std::string& topic, const std::strin
   EntryFilters::Dropped dropped;
   for (size_t i : takers) {
     seen_->mark(scope(routes_[i].name), kind, block.id, *marks);
-    const auto stored = filtered(i, block, dropped);
-    if (!stored) continue;
-    routes_[i].log->append(Slice(event::encode(*stored)), 1, block.accepted_at);
+    event::Block stored = block;
+    if (!filter(i, stored, dropped)) continue;
+    routes_[i].log->append(Slice(event::encode(stored)), 1, block.accepted_at);
     needs.push_back(routes_[i].log);
   }
   port::WriteBatch entries;

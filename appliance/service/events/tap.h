@@ -10,6 +10,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <span>
 #include <string>
 #include <utility>
 #include <vector>
@@ -69,6 +70,7 @@ class Tap {
   bool matches(std::string_view topic) const { return !match_(topic).empty(); }
   /// See port::MessageTap.
   void take(port::Message message, port::WriteBatch with, std::move_only_function<void(Result<>)> done);
+  void take_all(port::MessageRun run, const port::MessageTap::PartDone& done);
   /// Returns the block that a route would store for a retained message now, without an identity; nullopt if the route
   /// does not take the topic, or if its filters drop the message.
   std::optional<event::Block> block_of(size_t route, port::Message message) const;
@@ -113,9 +115,15 @@ class Tap {
   void continue_far(FarWaits waits);
 
  private:
+  struct Appended;
+  Result<> admit(const port::Message& message, const port::Message::Publisher& publisher,
+                 std::span<const size_t> matching);
+  void append(port::Message& message, std::span<const size_t> matching, Appended& to);
+  void commit(Appended appended, port::Message::Publisher publisher, port::WriteBatch with,
+              std::move_only_function<void(Result<>)> done);
   event::Block head_of(port::Message& message) const;
-  /// Returns the message as the route stores it; nullopt if the route drops it.
-  std::optional<event::Block> filtered(size_t route, event::Block message, EntryFilters::Dropped& dropped) const;
+  /// Makes the message what the route stores. Returns false if the route drops it.
+  bool filter(size_t route, event::Block& message, EntryFilters::Dropped& dropped) const;
   void forget_far(const std::string& route, uint64_t sequence, const std::shared_ptr<Waiting>& waiting,
                   const Result<>& why);
   bool is_far(const std::string& route, uint64_t sequence) const;
@@ -133,8 +141,8 @@ class Tap {
   const ElapsedClock* clock_ = nullptr;
   FarWaits far_;
   std::map<std::string, link::RangeSet> far_done_;  // by route: the records of far_reached()
-  size_t writing_ = 0;                              // messages
-  size_t waiting_bytes_ = 0;                        // of these
+  size_t writing_ = 0;                              // requests to the committer
+  size_t waiting_bytes_ = 0;                        // of their messages
   TapCounters counters_;
   std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);
 };

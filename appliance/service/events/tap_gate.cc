@@ -27,13 +27,21 @@ void TapGate::take(port::Message message, port::WriteBatch with, std::move_only_
   });
 }
 
-void TapGate::resume_far(std::string waits_for, port::Task done) {
-  loop_.post([this, alive = alive_, waits_for = std::move(waits_for), done = std::move(done)]() mutable {
+void TapGate::post(Entry entry) {
+  loop_.post([this, alive = alive_, entry = std::move(entry)]() mutable {
     if (!*alive) return;
-    if (tap_) return tap_->resume_far(waits_for, std::move(done));
-    waiting_.emplace_back([waits_for = std::move(waits_for), done = std::move(done)](Tap& tap) mutable {
-      tap.resume_far(waits_for, std::move(done));
-    });
+    if (tap_) return entry(*tap_);
+    waiting_.push_back(std::move(entry));
+  });
+}
+
+void TapGate::take_all(port::MessageRun run, PartDone done) {
+  post([run = std::move(run), done = std::move(done)](Tap& tap) mutable { tap.take_all(std::move(run), done); });
+}
+
+void TapGate::resume_far(std::string waits_for, port::Task done) {
+  post([waits_for = std::move(waits_for), done = std::move(done)](Tap& tap) mutable {
+    tap.resume_far(waits_for, std::move(done));
   });
 }
 

@@ -97,6 +97,40 @@ TEST_F(TapTest, of_what_nobody_waits_for_only_so_much_is_kept_for_a_disk_that_do
   EXPECT_EQ(static_cast<uint64_t>(answered), 1002 - shed);
 }
 
+/// Topics: n has a local route, f a far one, and x a full one. MQTT 3 cannot repeat one message without the later ones.
+TEST_F(TapTest, each_message_of_a_run_gets_the_answer_that_it_would_get_alone) {
+  const auto route = [&](const char* name, bool full, bool far) {
+    return TapRoute{.name = name, .category = "c", .log = log.get(), .full = [full] { return full; }, .far = far};
+  };
+  for (int number = 0; number < 2 * 81; ++number) {
+    Tap own(
+        NodeId{}, {route("n", false, false), route("f", false, true), route("x", true, false)},
+        [](std::string_view topic) { return std::vector{ByteView("nfx").find(topic)}; }, loop, committer);
+    port::MessageRun run;
+    if (number % 2 == 1) run.publisher.refused = std::make_shared<bool>(false);
+    std::string topics, expected;
+    for (int rest = number / 2; topics.size() < 4; rest /= 3) {
+      topics += "nfx"[rest % 3];
+      run.messages.push_back({.topic = {topics.back()}, .qos = 1});
+      expected += (run.publisher.refused ? topics.contains('x') : topics.back() == 'x') ? '-' : topics.back();
+    }
+    SCOPED_TRACE(topics);
+    std::string answers = "ffff";  // until their paths end
+    const uint64_t before = log->durable_events();
+    own.take_all(std::move(run), [&](size_t first, size_t count, bool stored) {
+      answers.replace(first, count, count, stored ? 'n' : '-');
+    });
+    loop.run_posted();
+    EXPECT_EQ(answers, expected);
+    own.far_reached("f", {0, log->durable_end()});
+    std::ranges::replace(expected, 'f', 'n');
+    EXPECT_EQ(answers, expected);
+    const auto stored = static_cast<uint64_t>(std::ranges::count(expected, 'n'));
+    EXPECT_EQ(std::tuple(log->durable_events() - before, own.counters().events, own.counters().refused),
+              std::tuple(stored, stored, 4 - stored));
+  }
+}
+
 TEST_F(TapTest, nothing_is_waited_for_that_will_not_come) {
   take("k/1");
   const std::string record = waits_for("k/1");

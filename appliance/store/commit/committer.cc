@@ -18,7 +18,7 @@ constexpr Duration kBatchSpacing = std::chrono::milliseconds(8);
 constexpr size_t kSharersMax = 1000;  // of one sync; more would save nothing, and only use memory
 constexpr Duration kRideMax = std::chrono::milliseconds(25);
 constexpr size_t kRidersMax = 3;
-constexpr size_t kCrowdedGroup = 128;  // requests; their sync costs less than to report them twice
+constexpr size_t kCrowdedGroup = 128;  // events; their sync costs less than to report them twice
 
 }  // namespace
 
@@ -120,11 +120,13 @@ void Committer::request_shared(std::vector<Participant*> needs, port::WriteBatch
   const Duration wait = std::min(sharing.wait_max, shared_wait());
   if (wait <= Duration::zero()) return request(std::move(needs), std::move(entries), std::move(done));
   for (Participant* p : needs) touch(*p);
+  sharers_.further_in_requests += sharing.events - 1;
   add({.needs = std::move(needs),
        .entries = std::move(entries),
        .done = std::move(done),
        .shares_until = loop_.now() + wait,
-       .written = std::move(sharing.written)},
+       .written = std::move(sharing.written),
+       .further_events = sharing.events - 1},
       sharing.batches && sharing.wait_max > kBatchSpacing ? Start::batched : Start::at_once);
 }
 
@@ -160,7 +162,8 @@ void Committer::request_alone_shared(port::WriteBatch entries, port::Task done) 
 
 /// Returns the time until the budget permits the next sync; zero or less: a request need not wait for it.
 Duration Committer::shared_wait() const {
-  const bool crowded = requests_.size() >= kCrowdedGroup || sharers_.requests.size() >= kSharersMax;
+  const bool crowded = requests_.size() + sharers_.further_in_requests >= kCrowdedGroup ||
+                       sharers_.requests.size() + sharers_.further_events >= kSharersMax;
   // A sync counts when it has ended. A request that arrives during it would find the budget open, and cause a second
   // one, so slow flash would get twice the syncs. Hence the running sync counts here already.
   SyncBudget budget = budget_;
@@ -225,6 +228,7 @@ void Committer::schedule() {
 std::shared_ptr<Committer::Group> Committer::gather() {
   auto group = std::make_shared<Group>();
   group->requests.swap(requests_);
+  sharers_.further_in_requests = 0;
   group->participants.swap(dirty_);
   for (Participant* p : group->participants) {
     p->begin(group->entries);
@@ -276,6 +280,7 @@ void Committer::report(Group& group) {
   if (group.synced && group.has_sharers) {
     PH_ASSERT(group.flushed && group.stores() && group.stored, "no acknowledgement precedes its sync");
     sharers_.timer->cancel();
+    sharers_.further_events = 0;
     for (Request& r : std::exchange(sharers_.requests, {})) r.done({});
   }
   for (Request& r : group.requests) {
@@ -295,6 +300,7 @@ void Committer::hold(Request request) {
   }
   port::Task written = std::move(request.written);
   request.entries = {};
+  sharers_.further_events += request.further_events;
   sharers_.requests.push_back(std::move(request));
   if (written) written();
 }

@@ -47,6 +47,7 @@ enum class Sync : uint8_t {
 struct Sharing {
   Duration wait_max = Duration::max();  // the sender's own limit, besides that of the budget
   bool batches = false;                 // the write may wait for company, too, for some milliseconds
+  size_t events = 1;                    // that wait with this request
   port::Task written{};                 // runs if the group is written, and `done` has to wait for a later sync
 };
 
@@ -148,7 +149,8 @@ class Committer {
     Sync sync = Sync::awaited;
     std::optional<Instant> shares_until{};  // set by request_shared(), unless the sync is free
     port::Task written{};
-    bool needs_disk = true;  // false: it is alone and empty, and no earlier one waits for a shared sync
+    size_t further_events = 0;  // of Sharing::events, beyond the first
+    bool needs_disk = true;     // false: it is alone and empty, and no earlier one waits for a shared sync
   };
   /// When the next group begins. The highest value of its requests applies.
   enum class Start : uint8_t { without_request, with_next, batched, spaced, at_once };
@@ -190,7 +192,9 @@ class Committer {
   /// The requests of request_shared() that are written, and wait for that sync.
   struct Sharers {
     std::vector<Request> requests;
-    size_t alone = 0;  // those of request_alone_shared() that are unanswered, whether they are written or not
+    size_t alone = 0;           // those of request_alone_shared() that are unanswered, whether they are written or not
+    size_t further_events = 0;  // of `requests`
+    size_t further_in_requests = 0;  // of requests_
     Instant deadline{};
     Instant hurried_until{};  // for after_sharers()
     std::unique_ptr<port::Timer> timer;
