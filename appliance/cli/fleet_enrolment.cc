@@ -84,8 +84,9 @@ int invite_datacenter(const EnrolmentOptions& o) {
   const auto files = host::invite_datacenter(request);
   if (!files) return report_error(files.error().code == io::pki_errors::failed ? kFailed : kInvalid, files.error());
   if (const auto written = hand_out(*files, o.directory); !written) return report_error(kFailed, written.error());
+  const auto added = host::add_datacenter_to_template(request);  // it reads the record of the earlier invitation
   if (const auto noted = host::record_invitation(request); !noted) return report_error(kFailed, noted.error());
-  if (const auto added = host::add_datacenter_to_template(request); !added)
+  if (!added)
     fmt::print(stderr, "warning: {}; add an [[upstream]] for {} to your templates, and name it in their routes\n",
                added.error().detail, o.datacenter);
   else if (!o.json)

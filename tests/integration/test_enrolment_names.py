@@ -135,6 +135,10 @@ def test_the_invitation_of_a_datacenter_extends_the_template_once(net):
         ("ams", False), ("sin", False), ("datacenter", True)]
     assert template.read_text().count("# ") == before.count("# ") and not list(keys.glob("authority/sin.*"))
 
+    assert invite("sin", "sin.example:3707").returncode == 0  # a correction
+    assert [one["addresses"] for one in tomllib.loads(template.read_text())["upstream"][:2]] == [
+        ["ams.example:3706"], ["sin.example:3707"]]
+
     unusual = before.replace('to = ["datacenter"]', 'to = [{ upstream = "datacenter" }]', 1)
     template.write_text(unusual)
     done = invite("sin", "sin.example:3706", "--fleet", keys, "--replace")

@@ -139,6 +139,30 @@ std::string invitation_line(const DatacenterRequest& request) {
   return request.name + " " + request.address + " " + join_texts(request.managers, " ") + "\n";
 }
 
+/// Returns the address of the datacenter's last invitation; empty if it has none.
+std::string invited_address(const DatacenterRequest& request) {
+  std::istringstream lines(io::read_text(invitations_file(request)).value_or(""));
+  for (std::string name, address, rest; lines >> name >> address && std::getline(lines, rest);)
+    if (name == request.name) return address;
+  return {};
+}
+
+/// The operator corrects a mistyped port by a second invitation, and the plans must follow it. Any other address of the
+/// upstream is the operator's own, such as that of a relay.
+Result<> follow_invitation(const DatacenterRequest& request, const settings::Value& upstream, const std::string& file,
+                           std::string text) {
+  const std::string before = invited_address(request);
+  const settings::Entry* const addresses = upstream.find("addresses");
+  if (!addresses || before == request.address) return {};
+  const auto old = std::ranges::find(addresses->value.items, before, &settings::Value::text);
+  if (old == addresses->value.items.end()) return {};
+  size_t line = 0;
+  for (uint32_t number = 1; number < old->place.line; ++number) line = text.find('\n', line) + 1;
+  const size_t at = text.find(before, line);
+  if (at >= text.find('\n', line)) return fail(kBadSetup, file + " has a form that this command cannot extend");
+  return replace_file(file, text.replace(at, before.size(), request.address), rights_of(file));
+}
+
 /// A replacement of the first datacenter has the address of the upstream "datacenter".
 bool is_in_table(const DatacenterRequest& request) {
   std::string cells = io::read_text(request.directory + "/gateways.csv").value_or("") + ",";
@@ -188,10 +212,12 @@ Result<FleetFiles> invite_datacenter(const DatacenterRequest& request) {
 Result<> add_datacenter_to_template(const DatacenterRequest& request) {
   const std::string file = std::filesystem::absolute(request.directory) / "gateway.toml";
   PH_ASSIGN(std::string text, io::read_text(file));
-  const auto is_named = [&](const settings::Value& row) {
-    return row.find("name") && row.find("name")->value.text == request.name;
-  };
-  if (has_row(settings::read_tree(text), "upstream", is_named) || is_in_table(request)) return {};
+  const settings::Value root = settings::read_tree(text);
+  if (const settings::Entry* const upstreams = root.find("upstream"))
+    for (const settings::Value& row : upstreams->value.items)
+      if (row.find("name") && row.find("name")->value.text == request.name)
+        return follow_invitation(request, row, file, std::move(text));
+  if (is_in_table(request)) return {};
   text = with_target(text, request.name);
   // An appended [[upstream.subscribe]] belongs to the last upstream, which must remain the one with the commands.
   text.insert(std::min(text.find("\n[[upstream]]"), text.size()),

@@ -24,8 +24,9 @@ Result<> record_invitation(const DatacenterRequest& request);
 /// Returns its configuration, key and certificates, for `config apply`. The authority records the certificate.
 /// Errors: fleet.bad_setup, pki.*, file.*
 Result<FleetFiles> invite_datacenter(const DatacenterRequest& request);
-/// Makes the template gateway.toml send to the new node what it sends to the manager, and keeps its comments. Changes
-/// nothing if it has that upstream or gateways.csv that address, or on failure.
+/// Makes the template gateway.toml send to the new node what it sends to the manager, and keeps its comments. If it has
+/// that upstream, only the address of the earlier invitation is replaced. Changes nothing if gateways.csv has the
+/// address, or on failure.
 Result<> add_datacenter_to_template(const DatacenterRequest& request);
 
 }  // namespace ph::host
