@@ -114,7 +114,8 @@ Orders Course::answer(const Progress& progress, uint64_t now) {
   if (is_ahead(progress.serial, progress.phase)) return {};
   // A refusal would stop the rollout for all others, so this gateway stays pending until the operator signs again.
   if (awaits_secrets()) {
-    if (current && current->place.phase == Phase::done) {  // that was the machine that it replaces
+    // That was the machine that it replaces.
+    if (current && (current->place.phase == Phase::done || current->place.phase == Phase::waiting)) {
       current->rollout.give_up(name, current->place, false);
       current->place = {.serial = current->place.serial};
     }

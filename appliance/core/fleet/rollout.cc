@@ -104,6 +104,12 @@ void Rollout::give_up(const std::string& name, Place& place, bool silent) {
   move(name, place, silent && changed ? Phase::lost : Phase::absent);
 }
 
+void Rollout::await_replacement(const std::string& name, Place& place, uint64_t now) {
+  place.heard = now;
+  place.detail = "a replacement is invited, and has not reported";
+  move(name, place, Phase::waiting);
+}
+
 void Rollout::count(const Place& place, int step) {
   Wave& of_place = waves[std::min(place.wave, wave)];
   if (is_busy(place.phase)) busy += step;

@@ -91,6 +91,8 @@ struct Rollout {
   bool report(const std::string& name, Place& place, const Progress& progress, uint64_t now, bool first = false);
   /// Ends the place of a gateway that is under way. `silent`: it has not left the group, but stopped to report.
   void give_up(const std::string& name, Place& place, bool silent);
+  /// The result was that of a machine which is being replaced. The place is under way until its next report.
+  void await_replacement(const std::string& name, Place& place, uint64_t now);
   void resume();
   /// Makes a failed gateway pending again. Returns false if the place has no failure that its agent can repeat.
   bool retry(Place& place);

@@ -23,6 +23,16 @@ Course course_of(const table::TableStore& tables, const std::string& name) {
   return out;
 }
 
+void await_replacement(const table::TableStore& tables, const std::string& name, uint64_t now_ms,
+                       table::Transaction& in) {
+  std::optional<Course::Current> current = course_of(tables, name).current;
+  if (!current || current->place.phase != Phase::done) return;
+  current->rollout.await_replacement(name, current->place, now_ms);
+  const std::string key = kRolloutPrefix + current->group;
+  in.expect(key, tables.revision_of(key)).put(key, encode_row(current->rollout));
+  in.put(place_key(current->group, name), encode_row(current->place));
+}
+
 void for_each_member(const table::TableStore& tables, const std::string& group,
                      const std::function<void(const Course&)>& visit) {
   for_each_row<PlanRow>(tables, kPlanPrefix, [&](const std::string& name, const PlanRow& row) {

@@ -20,6 +20,9 @@ extern const char* const kReportedPrefix;
 extern const char* const kKeptDocumentPrefix;
 
 Course course_of(const table::TableStore& tables, const std::string& name);
+/// Adds the changes by which a gateway no longer counts as done, because another machine is to take its name.
+void await_replacement(const table::TableStore& tables, const std::string& name, uint64_t now_ms,
+                       table::Transaction& in);
 /// Visits the gateways in the present rollout of a group.
 void for_each_member(const table::TableStore& tables, const std::string& group,
                      const std::function<void(const Course&)>& visit);

@@ -213,10 +213,12 @@ void Enrolments::invite(const Invitation& invitation, table::Done done) {
     if (!invitation.replace && tables_.find(kEnrolmentPrefix + names))
       return fail(invalid, names + " has enrolled before; --replace admits another key for this name");
     table::Transaction out;
+    if (invitation.replace) await_replacement(tables_, names, now(), out);
+    const size_t others = out.changes.size();
     for_each_row<Invitation>(tables_, kInvitationPrefix, [&, at = now()](const std::string& id, const Invitation& row) {
       if (at >= row.until && out.changes.size() + 1 < table::kChangesMax) out.remove(kInvitationPrefix + id);
     });
-    if (count_rows(tables_, kInvitationPrefix) >= kInvitationsMax + out.changes.size())
+    if (count_rows(tables_, kInvitationPrefix) >= kInvitationsMax + out.changes.size() - others)
       return fail(access::errors::full, "there are " + std::to_string(kInvitationsMax) + " invitations");
     return out.put(kInvitationPrefix + invitation_id(crypto_, invitation.token), encode_row(invitation));
   };
