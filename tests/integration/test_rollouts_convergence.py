@@ -86,6 +86,23 @@ def test_a_mistyped_target_reverts_with_its_waiting_events(shops, targets, renam
     till.check()
 
 
+@pytest.mark.parametrize("mistyped", ["port", "name"])
+def test_a_correction_replaces_a_failing_plan_at_once_and_keeps_its_waiting_events(shops, net, mistyped):
+    till = Till(shops)
+    archive = net.node("archive", receiver={}, routes=managed.TO_FILES).start()
+    wrong, right = (till.to_archive(address, '"datacenter", "archive"') + "tls = false\n"
+                    for address in (nowhere(shops), archive.link))
+    till.plan(wrong if mistyped == "port" else wrong.replace("archive", "typo"), "applying", confirm="10m")
+    wait_until(lambda: "is unreachable" in shops.wait_phases("applying")["detail"], 60)
+    till.sell()
+    till.plan(right, "done")
+    till.good = till.gateway.config_path.read_text()
+    till.sell()
+    till.check()
+    expected = till.sold[10:] if mistyped == "port" else till.sold[20:]
+    wait_until(lambda: readers.lines_so_far(archive.events_dir, "sales")[-len(expected):] == expected, 20)
+
+
 def test_both_earlier_targets_get_the_events_that_waited_for_a_mistyped_one(shops, net):
     till = Till(shops)
     archive = net.node("archive", receiver={}, routes=managed.TO_FILES).start()

@@ -174,7 +174,7 @@ Result<> FleetAgent::take(const fleet::Orders& orders) {
                   .attempt = orders.attempt,
                   .removed = state_.removed,
                   .narrowed = state_.narrowed};
-  next.first = is_new() && !next.plan.configuration.empty();
+  next.first = (is_new() || (state_.first && is_under_way(state_.phase))) && !next.plan.configuration.empty();
   for (const fleet::Health::Fault& alarm : health.alarms)
     if (alarm.critical) next.alarms.push_back(alarm.code);
   // A change that has not passed its soak time must not pass as unchanged with the next plan.
@@ -216,14 +216,14 @@ bool FleetAgent::is_new() const {
   return state_.base.empty() && config_.is_invitation();
 }
 
-Result<fleet::Orders> FleetAgent::report(fleet::Progress progress) {
+Result<fleet::Orders> FleetAgent::report(fleet::Progress progress, Duration timeout) {
   fleet::Holdings holdings = config_.holdings();
   holdings.configuration = state_.configuration;
   holdings.edited = is_edited();
   holdings.is_new = is_new();
   progress.holdings = peer::pack(holdings);
   progress.unchanged = progress.phase == Phase::done && state_.unchanged;
-  auto orders = line_.report(std::move(progress));
+  auto orders = line_.report(std::move(progress), timeout);
   // The configuration has reached a manager before, so this is an outage, which is no reason for a revert. But
   // the time that a fault has lasted so far still counts, or a bad plan would stay for ever on an unreliable link.
   if (!orders) fault_.seen_at.reset();
@@ -248,9 +248,11 @@ Result<> FleetAgent::settle(const Result<>& outcome) {
   if (outcome) return {};
   const Error& error = outcome.error();
   // Nothing would judge an unproven configuration after this plan, so it goes too.
-  const auto end = [&](Phase phase) {
-    return update::sha256(config_.text) == state_.unproven ? go_back(phase, error.detail) : enter(phase, error.detail);
-  };
+  const bool unproven = update::sha256(config_.text) == state_.unproven;
+  const auto end = [&](Phase phase) { return unproven ? go_back(phase, error.detail) : enter(phase, error.detail); };
+  // The events may wait for a mistyped target of that configuration. Its revert moves them, and then the plan can
+  // apply.
+  if (error.code == kStrandsEvents) return end(unproven ? Phase::loading : Phase::refused);
   if (error.code == update::install_errors::damaged) {
     damaged_ = true;
     if (++state_.attempts >= kAttemptsMax) return end(Phase::refused);
@@ -322,7 +324,14 @@ Result<> FleetAgent::configure() {
       state_.previous = {in_file, state_.base, state_.configuration};
     state_.staged.clear();
     PH_TRY(begin_change());
-    PH_TRY(config_.apply(planned, plan, state_.before, line_));
+    // A plan adds a datacenter with a wrong port, and the operator corrects it. A revert in between would drop the
+    // queue of that datacenter. So the trial reports its fault, and continues as a soak time if a newer plan waits.
+    const auto is_replaced = [this](const std::string& fault) {
+      const auto orders = report(
+          {.serial = state_.plan.serial, .phase = Phase::applying, .detail = fault, .attempt = state_.attempt}, 5s);
+      return orders && !orders->plan.empty() && orders->serial > state_.plan.serial;
+    };
+    PH_TRY(config_.apply(planned, plan, state_.before, line_, is_replaced));
     config_.text = planned;
   }
   return begin_soak();

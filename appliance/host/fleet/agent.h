@@ -57,7 +57,7 @@ class FleetAgent {
   Result<> begin_soak();
   Result<> complete_plan();
   Result<bool> finalizes() const;
-  Result<fleet::Orders> report(fleet::Progress progress);
+  Result<fleet::Orders> report(fleet::Progress progress, Duration timeout = 2min);
   Result<fleet::Plan> accepted(ByteView bytes, uint64_t highest) const;
   bool is_edited() const;
   bool is_new() const;

@@ -58,7 +58,7 @@ std::unexpected<Error> change_failure(const HelperAnswer& answer) {
   for_each_object(answer.document, "queues", [&](const boost::json::object& queue) {
     queues.push_back("route " + text_field(queue, "route") + " to " + text_field(queue, "target"));
   });
-  return fail(fleet::kBadPlan,
+  return fail(kStrandsEvents,
               "unsent events would have no reader: " + join_texts(queues) + "; `fleet sign --move-queued` moves them");
 }
 
@@ -91,12 +91,13 @@ std::string bind_of(const settings::Settings& settings, const std::string& liste
   return found == settings.listeners.end() ? "" : found->bind;
 }
 
-Result<> await_connections(const fleet::Plan& plan, const fleet::Health& before, const RequestLine& line) {
+Result<> await_connections(const fleet::Plan& plan, const fleet::Health& before, const RequestLine& line,
+                           const RequestLine::OnFault& on_fault) {
   const std::chrono::milliseconds confirm(plan.confirm_ms);
   const Instant deadline = io::steady_now() + confirm;
   if (const auto reached = line.await_manager(confirm); !reached)
     return fail(kPlanReverted, "no manager answered with the new configuration: " + reached.error().detail);
-  return plan.rollback ? Result<>() : line.await_targets(before, deadline);
+  return plan.rollback ? Result<>() : line.await_targets(before, deadline, on_fault);
 }
 
 }  // namespace
@@ -147,7 +148,7 @@ Result<std::string> PlannedConfig::render(const fleet::Plan& plan, const Request
 }
 
 Result<> PlannedConfig::apply(const std::string& planned, const fleet::Plan& plan, const fleet::Health& before,
-                              const RequestLine& line) const {
+                              const RequestLine& line, const RequestLine::OnFault& on_fault) const {
   if (io::read_config_text(file) != text) return fail(kNotApplied, "another change came between");
   const auto service = service_of(file, file);
   ConfigChange change(file, version, *service);
@@ -164,7 +165,7 @@ Result<> PlannedConfig::apply(const std::string& planned, const fleet::Plan& pla
                                                       .return_queued = true});
   if (applied.exit != 0) return change_failure(applied);
   const uint64_t revision = number_field(applied.document, "revision");
-  const Result<> reached = await_connections(plan, before, line);
+  const Result<> reached = await_connections(plan, before, line, on_fault);
   const RevisionLog log = RevisionLog::read(revisions_of(file));
   if (!log.pending() || log.pending()->revision != revision)
     return log.current() == revision

@@ -12,6 +12,8 @@
 namespace ph::host {
 
 inline constexpr ErrorCode kPlanReverted{"fleet.reverted"};
+/// The plan removes a target for which events wait.
+inline constexpr ErrorCode kStrandsEvents{"fleet.strands_events"};
 
 struct PlannedConfig {
   std::string file;     // posthouse.toml
@@ -28,7 +30,7 @@ struct PlannedConfig {
   Result<std::string> render(const fleet::Plan& plan, const RequestLine& line) const;
   /// Applies a result of render(). Takes it back unless a manager answers and the targets connect in time.
   Result<> apply(const std::string& planned, const fleet::Plan& plan, const fleet::Health& before,
-                 const RequestLine& line) const;
+                 const RequestLine& line, const RequestLine::OnFault& on_fault) const;
   /// Returns the text of the revision with this digest.
   Result<std::string> kept_text(const std::string& digest) const;
   /// Applies a text that was in use, or admits less than such a one, without a trial. The waiting events move along.

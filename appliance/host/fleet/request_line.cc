@@ -86,10 +86,10 @@ Result<std::string> RequestLine::ask(const fleet::AgentRequest& request, Duratio
                    timeout);
 }
 
-Result<fleet::Orders> RequestLine::report(fleet::Progress progress) const {
+Result<fleet::Orders> RequestLine::report(fleet::Progress progress, Duration timeout) const {
   std::ranges::replace(progress.detail, '\n', ' ');
   progress.detail.resize(beginning(progress.detail, fleet::Progress::kDetailMax).size());
-  PH_ASSIGN(const std::string answer, ask({link::Ask::Kind::progress, peer::pack(progress)}));
+  PH_ASSIGN(const std::string answer, ask({link::Ask::Kind::progress, peer::pack(progress)}, timeout));
   auto orders = peer::unpack<fleet::Orders>(answer);
   if (!orders) return fail(kNoManager, "the answer is damaged");
   return std::move(*orders);
@@ -146,7 +146,7 @@ Result<fleet::Health> RequestLine::health() const {
   return out;
 }
 
-Result<> RequestLine::await_targets(const fleet::Health& before, Instant deadline) const {
+Result<> RequestLine::await_targets(const fleet::Health& before, Instant deadline, const OnFault& on_fault) const {
   Instant asked_at = io::steady_now();
   for (Duration pause = 100ms;; pause = std::min<Duration>(2 * pause, 2s)) {
     const auto now = health();
@@ -155,9 +155,8 @@ Result<> RequestLine::await_targets(const fleet::Health& before, Instant deadlin
     if (io::steady_now() >= deadline) return fail(kNoManager, broken);
     std::this_thread::sleep_for(pause);
     if (io::steady_now() - asked_at < 10s) continue;
-    // Without a request, the node would raise fleet_agent_missing. The answer does not matter.
+    if (on_fault(broken)) return {};
     asked_at = io::steady_now();
-    (void)ask({link::Ask::Kind::standing, peer::pack(fleet::StandingRequest{})}, 2s);
   }
 }
 

@@ -2,6 +2,7 @@
 // function waits for its answer. The agent trusts no answer: neither node, relay nor manager can sign a plan.
 #pragma once
 
+#include <functional>
 #include <set>
 #include <string>
 #include <vector>
@@ -20,15 +21,17 @@ struct RequestLine {
   std::string socket;
 
   Result<std::string> ask(const fleet::AgentRequest& request, Duration timeout = 2min) const;
-  Result<fleet::Orders> report(fleet::Progress progress) const;
+  Result<fleet::Orders> report(fleet::Progress progress, Duration timeout) const;
   /// Returns the bytes with this digest; none for an empty digest. Other bytes are fleet.bad_plan.
   Result<std::string> document(const std::string& digest) const;
   /// Waits until a manager has answered over the link, and over a new connection: an old connection can survive a
   /// broken network configuration.
   Result<> await_manager(Duration limit) const;
   Result<fleet::Health> health() const;
+  /// Gets the fault of a trial every few seconds. Returns true to end the wait without an error.
+  using OnFault = std::function<bool(const std::string& fault)>;
   /// Waits until the node has no broken target (core/fleet/trial.h).
-  Result<> await_targets(const fleet::Health& before, Instant deadline) const;
+  Result<> await_targets(const fleet::Health& before, Instant deadline, const OnFault& on_fault) const;
   /// Waits until each listener of `before` that had clients has one again, and marks those that do.
   void await_clients(fleet::Health& before, Duration limit) const;
   /// Marks the listeners of `before` that have no client any more as such.
