@@ -73,7 +73,7 @@ def test_a_replacement_gets_the_plan_of_its_name(shops):
     old.stop()
     new = shops.add_gateway("shop-1", "--replace", "--allow", "config", folder="new")
     shops.wait_phases("waiting", "pending")
-    assert "still running" in run(shops.manager, "fleet", "status", "--wait", "--timeout", "1s").stderr
+    assert "still running" in run(shops.manager, "fleet", "status", "--wait", "--timeout", "1s").stderr  # once
     shops.start_agent(new.start())
     wait_until(lambda: (new.status_or_none() or {}).get("site") == "planned", 60)
     shops.wait_phases("done", "pending")

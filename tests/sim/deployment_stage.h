@@ -51,8 +51,8 @@ struct Stage {
 
 /// Returns the regular files whose path begins with `prefix`.
 std::vector<std::string> files_below(test::MemoryFiles& files, std::string_view prefix);
-/// Returns their bytes, without those of compressed rotations. gzip stores a very short log as it is, so its lines would
-/// seem to have survived a wipe in a file that a new agent does not read.
+/// Returns their bytes, without those of compressed rotations. gzip stores a very short log as it is, so its lines
+/// would seem to have survived a wipe in a file that a new agent does not read.
 std::string bytes_below(test::MemoryFiles& files, std::string_view prefix);
 /// Returns the bytes of all files of a node, with the appends that a power cut has left only in its store.
 std::string stored_bytes(Node& node);

@@ -22,7 +22,12 @@ class DurableSessions final : public session::Keeper, public session::MessageNum
  public:
   /// `schedule`: requests a call of flush() at the end of this turn.
   DurableSessions(uint32_t worker, Journal& journal, port::Loop& loop, std::function<void()> schedule)
-      : sharing(journal.sharing), worker_(worker), journal_(journal), loop_(loop), schedule_(std::move(schedule)) {}
+      : sharing(journal.sharing),
+        worker_(worker),
+        journal_(journal),
+        loop_(loop),
+        schedule_(std::move(schedule)),
+        hurry_(sharing, loop) {}
 
   // session::Keeper
   void add(uint64_t uid, uint64_t sequence, const session::MessagePtr& message, uint8_t qos, bool retain,
@@ -156,7 +161,7 @@ class DurableSessions final : public session::Keeper, public session::MessageNum
   std::map<uint64_t, Tapping> tapping_;                        // by uid
   std::deque<std::pair<uint64_t, session::Session*>> waking_;  // by turn
   std::deque<std::pair<uint64_t, port::Task>> waiting_;        // by turn
-  WorkerHurry hurry_{sharing, loop_};                          // while waiting_ has tasks
+  WorkerHurry hurry_;                                          // while waiting_ has tasks
   uint64_t numbers_next_ = 0;
   uint64_t numbers_end_ = 0;
 };
