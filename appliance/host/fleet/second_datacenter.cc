@@ -118,9 +118,12 @@ std::string with_target(const std::string& text, const std::string& name) {
   return out;
 }
 
-bool has_row(const settings::Value& root, const char* table, const auto& test) {
+/// Returns the first row of the table that passes the test; null if there is none.
+const settings::Value* find_row(const settings::Value& root, const char* table, const auto& test) {
   const settings::Entry* const rows = root.find(table);
-  return rows && std::ranges::any_of(rows->value.items, test);
+  if (!rows) return nullptr;
+  const auto found = std::ranges::find_if(rows->value.items, test);
+  return found == rows->value.items.end() ? nullptr : &*found;
 }
 
 bool sends_to(const settings::Value& route, const std::string& upstream) {
@@ -139,19 +142,30 @@ std::string invitation_line(const DatacenterRequest& request) {
   return request.name + " " + request.address + " " + join_texts(request.managers, " ") + "\n";
 }
 
-/// Returns the address of the datacenter's last invitation; empty if it has none.
-std::string invited_address(const DatacenterRequest& request) {
+struct RecordedInvitations {
+  std::string own;      // the line of the datacenter; empty if it has none
+  std::string address;  // in that line
+  std::string others;
+};
+
+RecordedInvitations recorded_invitations(const DatacenterRequest& request) {
+  RecordedInvitations out;
   std::istringstream lines(io::read_text(invitations_file(request)).value_or(""));
-  for (std::string name, address, rest; lines >> name >> address && std::getline(lines, rest);)
-    if (name == request.name) return address;
-  return {};
+  for (std::string line; std::getline(lines, line);)
+    if (line.starts_with(request.name + " ")) {
+      out.own = line + "\n";
+      std::istringstream(line.substr(request.name.size())) >> out.address;
+    } else {
+      out.others += line + "\n";
+    }
+  return out;
 }
 
 /// The operator corrects a mistyped port by a second invitation, and the plans must follow it. Any other address of the
 /// upstream is the operator's own, such as that of a relay.
 Result<> follow_invitation(const DatacenterRequest& request, const settings::Value& upstream, const std::string& file,
                            std::string text) {
-  const std::string before = invited_address(request);
+  const std::string before = recorded_invitations(request).address;
   const settings::Entry* const addresses = upstream.find("addresses");
   if (!addresses || before == request.address) return {};
   const auto old = std::ranges::find(addresses->value.items, before, &settings::Value::text);
@@ -173,19 +187,15 @@ bool is_in_table(const DatacenterRequest& request) {
 }  // namespace
 
 bool is_invited(const DatacenterRequest& request) {
-  if (!("\n" + io::read_text(invitations_file(request)).value_or("")).contains("\n" + invitation_line(request)))
-    return false;
+  if (recorded_invitations(request).own != invitation_line(request)) return false;
   const auto issued = io::pki_list(request.directory + "/authority");
   return issued &&
          std::ranges::any_of(*issued, [&](const auto& one) { return one.name == request.name && !one.revoked; });
 }
 
 Result<> record_invitation(const DatacenterRequest& request) {
-  std::string text;
-  std::istringstream lines(io::read_text(invitations_file(request)).value_or(""));
-  for (std::string line; std::getline(lines, line);)
-    if (!line.starts_with(request.name + " ")) text += line + "\n";
-  return replace_file(invitations_file(request), text + invitation_line(request), {0644, ::geteuid(), ::getegid()});
+  return replace_file(invitations_file(request), recorded_invitations(request).others + invitation_line(request),
+                      {0644, ::geteuid(), ::getegid()});
 }
 
 Result<FleetFiles> invite_datacenter(const DatacenterRequest& request) {
@@ -213,10 +223,11 @@ Result<> add_datacenter_to_template(const DatacenterRequest& request) {
   const std::string file = std::filesystem::absolute(request.directory) / "gateway.toml";
   PH_ASSIGN(std::string text, io::read_text(file));
   const settings::Value root = settings::read_tree(text);
-  if (const settings::Entry* const upstreams = root.find("upstream"))
-    for (const settings::Value& row : upstreams->value.items)
-      if (row.find("name") && row.find("name")->value.text == request.name)
-        return follow_invitation(request, row, file, std::move(text));
+  const auto is_named = [&](const settings::Value& row) {
+    return row.find("name") && row.find("name")->value.text == request.name;
+  };
+  if (const settings::Value* const upstream = find_row(root, "upstream", is_named))
+    return follow_invitation(request, *upstream, file, std::move(text));
   if (is_in_table(request)) return {};
   text = with_target(text, request.name);
   // An appended [[upstream.subscribe]] belongs to the last upstream, which must remain the one with the commands.
@@ -229,7 +240,7 @@ Result<> add_datacenter_to_template(const DatacenterRequest& request) {
     return sends_to(route, fleet::kManagerUpstream) && !sends_to(route, request.name);
   };
   const auto is_changed = [&](const settings::Value& route) { return sends_to(route, request.name); };
-  if (diagnostics.errors() > 0 || has_row(changed, "route", is_missed) || !has_row(changed, "route", is_changed))
+  if (diagnostics.errors() > 0 || find_row(changed, "route", is_missed) || !find_row(changed, "route", is_changed))
     return fail(kBadSetup, file + " has a form that this command cannot extend");
   return replace_file(file, text, rights_of(file));
 }
