@@ -202,7 +202,7 @@ def test_inherited_members_count(tmp_path):
 def test_large_classes(tmp_path):
     body = "{{\n{}}};\n"
     members = "".join(f"  int m{i}_;\n" for i in range(26))
-    functions = "".join(f"  void f{i}(int a);\n" for i in range(41))
+    functions = "".join(f"  void f{i}(int a{('', ' = 1', ' = {}', ' = g(1, 2)')[i % 4]});\n" for i in range(41))
     (tmp_path / "a.h").write_text("class Members " + body.format(members) + "class Functions " + body.format(functions) +
                                   "class Small {\n  void f(int a);\n  int m_;\n};\n" +
                                   "// Large class: one member per key.\nstruct Options " + body.format(members))

@@ -7,6 +7,7 @@ import tomllib
 
 FUNCTION_AIM, MEMBER_AIM = 40, 25
 RECORD = "appliance/large_classes.toml"
+DEFAULT_ARGUMENT = re.compile(r"=(?:[^,(){}]|\([^()]*\)|\{[^{}]*\})*")
 
 
 def base_names(inherits):
@@ -52,7 +53,9 @@ class Tags:
         elif kind == "function":
             self.functions[tag["path"]].add(path)
         if kind in ("function", "prototype"):
-            function = (name, re.sub(r"\s|\b\w+(?=[,)=])", "", tag.get("signature", "")))
+            # Only the declaration has the default arguments, and its definition is the same function.
+            signature = DEFAULT_ARGUMENT.sub("", tag.get("signature", ""))
+            function = (name, re.sub(r"\s|\b\w+(?=[,)])", "", signature))
             self.members[scope][0].add(function)
             if is_lent(tag):
                 self.lent[scope].add(function)

@@ -305,6 +305,14 @@ void DurableSessions::wake(session::Session& session) {
   mark_dirty();
 }
 
+void DurableSessions::after(uint64_t turn, port::Task then, bool spaced) {
+  if (may_send(turn)) return then();
+  if (!waiting_.empty()) turn = std::max(turn, waiting_.back().first);  // not before those that wait already
+  waiting_.emplace_back(turn, std::move(then));
+  if (shares_syncs) spaced ? hurry_.begin_spaced() : hurry_.begin();
+  if (turn == turn_) mark_dirty();
+}
+
 void DurableSessions::once_durable(uint64_t turn, port::Task then) {
   if (durable(turn)) return then();
   if (!waiting_.empty()) turn = std::max(turn, waiting_.back().first);

@@ -3,7 +3,6 @@
 // by the worker, used on its loop.
 #pragma once
 
-#include <algorithm>
 #include <deque>
 #include <map>
 #include <string>
@@ -106,13 +105,7 @@ class DurableSessions final : public session::Keeper, public session::MessageNum
   uint64_t added() const { return added_; }
   /// Runs `then` when the turn is on disk; at once if it is, or if clients do not wait for the disk.
   /// `spaced`: the sync may wait some milliseconds for further tasks (WorkerHurry).
-  void after(uint64_t turn, port::Task then, bool spaced = false) {
-    if (may_send(turn)) return then();
-    if (!waiting_.empty()) turn = std::max(turn, waiting_.back().first);  // not before those that wait already
-    waiting_.emplace_back(turn, std::move(then));
-    if (shares_syncs) spaced ? hurry_.begin_spaced() : hurry_.begin();
-    if (turn == turn_) mark_dirty();
-  }
+  void after(uint64_t turn, port::Task then, bool spaced = false);
   /// Does the same even if clients do not wait for the disk.
   void once_durable(uint64_t turn, port::Task then);
   /// Reports that this worker's sessions have all messages of `source` up to the sequence.
