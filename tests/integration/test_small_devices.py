@@ -70,8 +70,11 @@ def slow_client(node, context, layers):
     if secure:
         of = context.wrap_socket(of, server_hostname="127.0.0.1", do_handshake_on_connect=False)
         of.setblocking(False)
-        with contextlib.suppress(ssl.SSLWantReadError):
+        # On a busy machine, the node can answer before each read, and this one call would complete the handshake.
+        of.setsockopt(socket.IPPROTO_TCP, socket.TCP_CORK, 1)
+        with pytest.raises(ssl.SSLWantReadError):
             of.do_handshake()
+        of.setsockopt(socket.IPPROTO_TCP, socket.TCP_CORK, 0)
         yield
         of.settimeout(patience(30))
         of.do_handshake()
