@@ -14,8 +14,9 @@ namespace {
 
 constexpr const char* kDeploymentCommand = "tools/dev sim --deployments --seed ";
 constexpr uint64_t kSampleSeeds = 100;
-// One wiped edge can leave six audit rows without an answer, which is 2 % of the rows of 100 seeds.
-constexpr uint64_t kDeliverySeeds = 200;
+// One wiped edge can leave six audit rows without an answer, which is 2 % of the rows of 100 seeds. And any change of
+// the timing redraws each run, which moves the share of unknown rows in 200 seeds by up to 2 % of all rows.
+constexpr uint64_t kDeliverySeeds = 400;
 constexpr uint64_t kUnansweredPercentMax = 5;
 // Before any remedy. It is about 10 %, and no running node has the answer to these rows: 4 % are of clones that still
 // run, 3 % of receivers that have left with their events, and 3 % of wiped origins and receivers.
