@@ -65,6 +65,21 @@ def test_a_gateway_that_missed_three_plans_takes_the_newest_and_blocks_no_wave(s
     assert (planned["origin"], planned["detail"]) == ("apply", "fleet plan")
 
 
+def test_the_report_of_an_old_machine_does_not_count_for_its_replacement(shops):
+    shops.add_manager().start()
+    (old,) = shops.start_gateways("shop-1")
+    shops.roll_out([old])
+    shops.wait_phases("done")
+    new = shops.add_gateway("shop-1", "--replace", "--allow", "config", folder="new")
+    shops.wait_phases("done")
+    old.stop()
+    shops.kill_agent("shop-1")
+    managed.wait_enrolled(new.start())
+    shops.wait_phases("waiting")
+    shops.start_agent(new)
+    shops.wait_phases("done")
+
+
 def test_a_replacement_gets_the_plan_of_its_name(shops):
     shops.add_manager().start()
     (old,) = shops.start_gateways("shop-1")

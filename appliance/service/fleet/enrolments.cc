@@ -190,7 +190,10 @@ Result<table::Transaction> Enrolments::record(const std::string& name, const Cer
     PH_ASSIGN(Invitation invitation, invitation_for(name, request));
     ++invitation.used;
     out = table::replace_row(tables_, kInvitationPrefix + request.invitation, encode_row(invitation));
-    if (before && before->key != fresh.key) revoke_replaced(name, before->key, out);
+    if (before && before->key != fresh.key) {
+      revoke_replaced(name, before->key, out);
+      await_replacement(tables_, name, now(), out);  // the old machine may have reported since the invitation
+    }
     for (const UnknownKey& one : unknown_keys(tables_, name))
       if (invitation.replace && !one.key.empty() && one.key != fresh.key) revoke_replaced(name, one.key, out);
   } else {
