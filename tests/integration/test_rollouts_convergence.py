@@ -103,6 +103,40 @@ def test_a_correction_replaces_a_failing_plan_at_once_and_keeps_its_waiting_even
     wait_until(lambda: readers.lines_so_far(archive.events_dir, "sales")[-len(expected):] == expected, 20)
 
 
+@pytest.mark.parametrize("remedy", ["correction", "start"])
+def test_a_failed_first_plan_stays_with_its_listeners_and_queues(shops, net, remedy):
+    shops.add_manager().start()
+    gateway, port = shops.add_gateway("shop-1", "--allow", "config"), net.ports.take()
+    gateway.tables["agent"]["exclude"] = ["*"]  # as in an invitation for a name that has a plan
+    gateway.write_config()
+    managed.wait_enrolled(gateway.start())
+    shops.start_agent(gateway)
+    archive = net.node("archive", receiver={}, routes=managed.TO_FILES)
+
+    def roll_out(address):
+        shops.roll_out([gateway], confirm="8s", template=(
+            f'[[listener]]\nname = "plain"\nbind = "127.0.0.1:{port}"\n' + TEMPLATE + archive_at(address, "tls = false\n") +
+            '[[route]]\nname = "sales"\ncategory = "sales"\ntopics = ["sales/#"]\nto = ["datacenter", "archive"]\n'))
+
+    def sell(payload):
+        client = Client(port)
+        client.publish("sales/till", payload, qos=1)
+        client.close()
+    roll_out(nowhere(shops) if remedy == "correction" else archive.link)
+    wait_alarm(gateway, "upstream_unreachable", "")
+    sell(b"during the trial")
+    assert "upstream archive is unreachable" in shops.wait_phases("alarmed")["detail"]
+    sell(b"after it")
+    archive.start()
+    if remedy == "correction":
+        roll_out(archive.link)
+    else:
+        must(shops.manager, "fleet", "resume", "shops")
+    shops.wait_phases("done")
+    for node in (shops.manager, archive):
+        wait_until(lambda: readers.lines_so_far(node.events_dir, "sales") == [b"during the trial", b"after it"], 60)
+
+
 def test_both_earlier_targets_get_the_events_that_waited_for_a_mistyped_one(shops, net):
     till = Till(shops)
     archive = net.node("archive", receiver={}, routes=managed.TO_FILES).start()

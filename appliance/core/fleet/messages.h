@@ -127,7 +127,7 @@ struct Holdings {
   std::string version;
   bool edited = false;   // the configuration was changed since its plan
   bool passive = false;  // fleet.allow permits no plans
-  bool is_new = false;   // its configuration is still that of its invitation
+  bool is_new = false;   // no plan with a configuration has passed on it yet
   PH_FIELDS(configuration, keys, issuers, authorities, version, edited, passive, peer::kMayEnd, is_new)
   bool operator==(const Holdings&) const = default;
 };

@@ -174,7 +174,7 @@ Result<> FleetAgent::take(const fleet::Orders& orders) {
                   .attempt = orders.attempt,
                   .removed = state_.removed,
                   .narrowed = state_.narrowed};
-  next.first = (is_new() || (state_.first && is_under_way(state_.phase))) && !next.plan.configuration.empty();
+  next.first = is_new() && !next.plan.configuration.empty();
   for (const fleet::Health::Fault& alarm : health.alarms)
     if (alarm.critical) next.alarms.push_back(alarm.code);
   // A change that has not passed its soak time must not pass as unchanged with the next plan.
@@ -212,8 +212,9 @@ bool FleetAgent::is_edited() const {
   return in_file != state_.base && in_file != state_.narrowed;
 }
 
+/// Returns true until a plan with a configuration has passed.
 bool FleetAgent::is_new() const {
-  return state_.base.empty() && config_.is_invitation();
+  return (state_.base.empty() && config_.is_invitation()) || (state_.first && state_.phase != Phase::done);
 }
 
 Result<fleet::Orders> FleetAgent::report(fleet::Progress progress, Duration timeout) {
@@ -326,12 +327,13 @@ Result<> FleetAgent::configure() {
     PH_TRY(begin_change());
     // A plan adds a datacenter with a wrong port, and the operator corrects it. A revert in between would drop the
     // queue of that datacenter. So the trial reports its fault, and continues as a soak time if a newer plan waits.
-    const auto is_replaced = [this](const std::string& fault) {
+    // That of a first plan always does, because it ends without a revert (end_trial()).
+    const auto continues = [this](const std::string& fault) {
       const auto orders = report(
           {.serial = state_.plan.serial, .phase = Phase::applying, .detail = fault, .attempt = state_.attempt}, 5s);
-      return orders && !orders->plan.empty() && orders->serial > state_.plan.serial;
+      return state_.first || (orders && !orders->plan.empty() && orders->serial > state_.plan.serial);
     };
-    PH_TRY(config_.apply(planned, plan, state_.before, line_, is_replaced));
+    PH_TRY(config_.apply(planned, plan, state_.before, line_, continues));
     config_.text = planned;
   }
   return begin_soak();
@@ -421,12 +423,16 @@ std::string FleetAgent::fault_of_change(const fleet::Health& health) {
 }
 
 /// Takes the configuration back after a lasting fault. It can be repeated after a crash.
+///
+/// A new shop gets its first plan while the second datacenter is down. Its invitation has neither listeners nor that
+/// datacenter, so a revert would lock out the devices, and drop the queue. Hence a first plan fails, but stays.
 Result<> FleetAgent::end_trial() {
   const AgentState::Previous& previous = state_.previous;
   const std::string& fault = state_.trial_failure;
   const std::string in_file = update::sha256(config_.text);
   const bool back = in_file == previous.text || config_.digest_of_keys(config_.text) == state_.narrowed;
-  if (previous.text.empty() || (in_file != state_.applied && !back)) return enter(Phase::alarmed, fault);
+  if (state_.first || previous.text.empty() || (in_file != state_.applied && !back))
+    return enter(Phase::alarmed, fault);
   if (config_.pending()) return config_.revert();
   return go_back(Phase::reverted, fault);
 }

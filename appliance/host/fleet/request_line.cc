@@ -152,7 +152,7 @@ Result<> RequestLine::await_targets(const fleet::Health& before, Instant deadlin
     const auto now = health();
     const std::string broken = now ? fleet::broken_target(before, *now) : now.error().detail;
     if (broken.empty()) return {};
-    if (io::steady_now() >= deadline) return fail(kNoManager, broken);
+    if (io::steady_now() >= deadline) return on_fault(broken) ? Result<>() : fail(kNoManager, broken);
     std::this_thread::sleep_for(pause);
     if (io::steady_now() - asked_at < 10s) continue;
     if (on_fault(broken)) return {};

@@ -28,8 +28,8 @@ struct RequestLine {
   /// broken network configuration.
   Result<> await_manager(Duration limit) const;
   Result<fleet::Health> health() const;
-  /// Gets the fault of a trial every few seconds. Returns true to end the wait without an error. It must make a
-  /// request, or the node would raise fleet_agent_missing.
+  /// Gets the fault of a trial every few seconds, and at the deadline. Returns true to end the wait without an error.
+  /// It must make a request, or the node would raise fleet_agent_missing.
   using OnFault = std::function<bool(const std::string& fault)>;
   /// Waits until the node has no broken target (core/fleet/trial.h).
   Result<> await_targets(const fleet::Health& before, Instant deadline, const OnFault& on_fault) const;
