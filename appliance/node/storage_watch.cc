@@ -53,33 +53,32 @@ StorageWatch::StorageWatch(port::Loop& loop, const commit::DiskReserve& reserve,
   look();
 }
 
+/// A session is evicted during a compaction, which does not free its bytes. If the pool lost them before the next
+/// compaction began, a publisher would be refused in between. So a look decides on that compaction first, and only then
+/// tells the pool its space. What a running compaction gives back counts as free. If little else is free, publishers
+/// wait for it.
 void StorageWatch::look() {
-  measure();
+  const auto spare = reserve_.spare();
   const uint64_t garbage = disk_.released() - released_;
-  const bool worth_it = garbage >= std::max({kReleasedMin, disk_.used() / kUsedShare, disk_.free() / kFreeShare});
-  const bool urgent =
-      garbage >= std::max({kUrgentMin, disk_.used() / kUrgentShare, disk_.free()}) && !reserve_.exhausted();
-  if (!compacting_ && (worth_it || urgent)) compact();
+  const uint64_t free = spare ? steady_spare(std::min(*spare, kFreeMax), garbage) : disk_.free();
+  // During a compaction, a part of the garbage counts twice, and the floor would remember that.
+  if (spare && !compacting_ && stored_.complete()) update_floor(disk_.used() + free);
+
+  const bool worth_it = garbage >= std::max({kReleasedMin, disk_.used() / kUsedShare, free / kFreeShare});
+  const bool collectable = garbage >= std::max(kUrgentMin, disk_.used() / kUrgentShare) && !reserve_.exhausted();
+  if (!compacting_ && (worth_it || (collectable && garbage >= free))) compact();
+
+  const uint64_t coming = compacting_ ? garbage : 0;
+  disk_.set_awaits_compaction(spare && *spare < coming / 2);
+  disk_.set_pause_below(collectable ? (garbage - coming) / 2 : 0);
+  if (spare) disk_.set_free(free + coming, garbage - coming);
   const bool tight = compacting_ || (disk_.free() > 0 && disk_.used() > disk_.free());
   timer_->start(tight ? kLookSoon : commit::DiskReserve::kLookEvery, [this] { look(); });
 }
 
-/// The space that a running compaction gives back counts as free, so that no publisher is refused because of it. If
-/// little else is free, publishers wait for it.
-void StorageWatch::measure() {
-  const auto spare = reserve_.spare();
-  const uint64_t garbage = disk_.released() - released_;
-  disk_.set_awaits_compaction(spare && compacting_ && *spare < garbage / 2);
-  if (!spare) return;
-  const uint64_t coming = compacting_ ? garbage : 0;
-  disk_.set_free(steady_spare(std::min(*spare, kFreeMax), garbage) + coming, garbage - coming);
-  // During a compaction, a part of the garbage counts twice, and the floor would remember that.
-  if (!compacting_ && stored_.complete()) update_floor();
-}
-
 /// A node without stored messages writes nothing, so that it stays idle while other programs use its disk.
-void StorageWatch::update_floor() {
-  floor_.observe(disk_.used(), disk_.size());
+void StorageWatch::update_floor(uint64_t space) {
+  floor_.observe(disk_.used(), space);
   disk_.set_floor(floor_.bytes());
   if (disk_.used() == 0 || loop_.now() < write_at_ || !floor_.differs_from(written_)) return;
   written_ = floor_.state();
@@ -113,14 +112,13 @@ uint64_t StorageWatch::steady_spare(uint64_t spare, uint64_t garbage) {
 
 void StorageWatch::compact() {
   compacting_ = true;
-  measure();
   compact_(session::keys::kMessage, [this, released = disk_.released()] {
     compact_(session::keys::kEntry, [this, released] {
       compacting_ = false;
       released_ = released;
       peak_ = {};  // it may include garbage that the store had removed by itself
-      measure();
       log_info("store_compacted", {{"free_bytes", reserve_.spare().value_or(0)}});
+      look();
     });
   });
 }

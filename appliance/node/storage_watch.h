@@ -30,9 +30,8 @@ class StorageWatch {
 
  private:
   void look();
-  void measure();
   uint64_t steady_spare(uint64_t spare, uint64_t garbage);
-  void update_floor();
+  void update_floor(uint64_t space);
   void compact();
 
   port::Loop& loop_;

@@ -73,14 +73,19 @@ class DiskPool : public BudgetPool {
 
   /// Returns whether publishers should pause, because the disk is nearly full and is about to have room again. Without
   /// the pause, a fast publisher would fill it first, and be refused because of an absent session.
-  bool makes_room() const { return awaits_compaction_ || (can_evict_ && free() < used() / 7 && excess() > 0); }
+  bool makes_room() const {
+    return awaits_compaction_ || free() < pause_below_ || (can_evict_ && free() < used() / 7 && excess() > 0);
+  }
   void set_can_evict(bool can) { can_evict_ = can; }
   void set_awaits_compaction(bool awaits) { awaits_compaction_ = awaits; }
+  /// Sets the free size below which a compaction is due, although it has not begun yet.
+  void set_pause_below(uint64_t bytes) { pause_below_ = bytes; }
 
  private:
   static constexpr uint64_t kBudgetMin = uint64_t{1} << 20;
   std::atomic<uint64_t> garbage_{0};
   std::atomic<uint64_t> floor_{0};
+  std::atomic<uint64_t> pause_below_{0};
   std::atomic<bool> can_evict_{true};
   std::atomic<bool> awaits_compaction_{false};
   bool measured_ = false;
