@@ -56,10 +56,10 @@ class Shops:
                              routes=[{"name": "up", "topics": ["shops/#"], "to": ["dc"]}, *tables.pop("routes", [])],
                              **tables).start()
 
-    def client(self, node, topic=None, name=""):
+    def client(self, node, topic=None, name="", qos=2):
         self.clients.append(client := mqtt.Client(node.mqtt_port, name, version=5, clean=not name, expiry=3600 if name else None))
         if topic:
-            client.subscribe(topic, 2)
+            client.subscribe(topic, qos)
         return client
 
     def close(self):

@@ -94,7 +94,8 @@ def test_unconfirmed_commands_with_qos_2_are_not_repeated(shops, replaced, resta
     with contextlib.closing(Valve(dc)) as valve:
         gateway = shops.gateway(valve)
         wait_subscribed(gateway)
-        application, door = shops.client(dc, OUTCOMES, "application"), shops.client(gateway, DOOR)
+        application = shops.client(dc, OUTCOMES, "application")
+        door = shops.client(gateway, DOOR, qos=1)  # Paho would hold back those with QoS 2 until PUBREL, and so change the order
         valve.upwards = False
         for name in "abc":
             send(application, name, qos=2)
