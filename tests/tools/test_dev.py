@@ -109,6 +109,11 @@ def test_only_a_missed_deadline_has_a_second_run(tree):
     assert {name: tree.runs(name) for name in cases} == {**dict.fromkeys(cases, 1), "always_late": 2}
 
 
+def test_the_end_of_the_output_has_the_cause_of_a_failure(tree, capsys):
+    tree.add_python("a", "def test_x(): raise OSError('no\\nroom')").test()
+    assert "integration/test_a.py::test_x: OSError: no room" in capsys.readouterr().out.splitlines()[-7:]
+
+
 def test_a_check_repeats_only_the_new_and_changed_tests(tree):
     def text(changed, comment=""):
         return (f"def note(name): pathlib.Path(__file__).with_suffix('.runs').open('a').write(name)\n"

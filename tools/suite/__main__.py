@@ -159,6 +159,9 @@ def main() -> int:
     if asked.repeat_changed and not faults:
         faults += repeats.faults(build, entries, asked.changed_since, asked.jobs)
 
+    for one in outcomes:  # a CI server may keep only the end of the output
+        if one.result in (Result.FAILED, Result.MISSED_DEADLINE):
+            print(f"{one.test}: {one.reason:.300}")
     print(f"\n{len(entries)} entries, {len(required)} test files")
     skips = collections.Counter(one.reason for one in outcomes if one.result is Result.SKIPPED)
     for reason, count in sorted(skips.items()):

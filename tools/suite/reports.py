@@ -19,7 +19,7 @@ class Outcome:
     test: str
     file: str  # the end of its path
     result: Result
-    reason: str = ""  # of a skip
+    reason: str = ""  # of a skip or a failure
 
 
 def skip_reason(skipped: ElementTree.Element) -> str:
@@ -34,9 +34,10 @@ def outcome_of(case: ElementTree.Element) -> Outcome:
     test = dict(properties).get("id") or f"{case.get('classname')}.{case.get('name')}"
     # The attribute names the file that defines a test, and the id of pytest the file that has collected it.
     file = test.split("::")[0] if "::" in test else re.sub(r"^(\.\.?/)+", "", os.path.normpath(case.get("file", "")))
-    if case.find("failure") is not None or case.find("error") is not None:
+    if failures := case.findall("failure") + case.findall("error"):
         kinds = {value for name, value in properties if name == "failure"}
-        return Outcome(test, file, Result.MISSED_DEADLINE if kinds == {"deadline"} else Result.FAILED)
+        result = Result.MISSED_DEADLINE if kinds == {"deadline"} else Result.FAILED
+        return Outcome(test, file, result, " ".join(failures[0].get("message", "").split()))
     if (skipped := case.find("skipped")) is not None:
         return Outcome(test, file, Result.SKIPPED, skip_reason(skipped))
     if case.get("status") == "notrun":
