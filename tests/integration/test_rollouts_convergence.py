@@ -103,8 +103,9 @@ def test_a_correction_replaces_a_failing_plan_at_once_and_keeps_its_waiting_even
     wait_until(lambda: readers.lines_so_far(archive.events_dir, "sales")[-len(expected):] == expected, 20)
 
 
-@pytest.mark.parametrize("remedy", ["correction", "start"])
-def test_a_failed_first_plan_stays_with_its_listeners_and_queues(shops, net, remedy):
+@pytest.mark.parametrize("remedy", ["start", "correction", "new name"])
+@pytest.mark.parametrize("between", ["nothing", "refused", "reverted"])
+def test_a_failed_first_plan_stays_with_its_listeners_and_queues(shops, net, between, remedy):
     shops.add_manager().start()
     gateway, port = shops.add_gateway("shop-1", "--allow", "config"), net.ports.take()
     gateway.tables["agent"]["exclude"] = ["*"]  # as in an invitation for a name that has a plan
@@ -113,25 +114,34 @@ def test_a_failed_first_plan_stays_with_its_listeners_and_queues(shops, net, rem
     shops.start_agent(gateway)
     archive = net.node("archive", receiver={}, routes=managed.TO_FILES)
 
-    def roll_out(address):
-        shops.roll_out([gateway], confirm="8s", template=(
-            f'[[listener]]\nname = "plain"\nbind = "127.0.0.1:{port}"\n' + TEMPLATE + archive_at(address, "tls = false\n") +
-            '[[route]]\nname = "sales"\ncategory = "sales"\ntopics = ["sales/#"]\nto = ["datacenter", "archive"]\n'))
+    def template(address):
+        return (f'[[listener]]\nname = "plain"\nbind = "127.0.0.1:{port}"\n' + TEMPLATE + archive_at(address, "tls = false\n") +
+                '[[route]]\nname = "sales"\ncategory = "sales"\ntopics = ["sales/#"]\nto = ["datacenter", "archive"]\n')
+
+    def roll_out(text):
+        shops.roll_out([gateway], confirm="8s", template=text)
 
     def sell(payload):
         client = Client(port)
         client.publish("sales/till", payload, qos=1)
         client.close()
-    roll_out(nowhere(shops) if remedy == "correction" else archive.link)
+    first = template(archive.link if remedy == "start" else nowhere(shops))
+    roll_out(first.replace("archive", "typo") if remedy == "new name" else first)
     wait_alarm(gateway, "upstream_unreachable", "")
     sell(b"during the trial")
-    assert "upstream archive is unreachable" in shops.wait_phases("alarmed")["detail"]
+    assert "is unreachable" in shops.wait_phases("alarmed")["detail"]
+    right = template(archive.link)
+    if between != "nothing":
+        unreachable = nowhere(shops)
+        wrong = right.replace(archive.link, unreachable)
+        roll_out(wrong + "[system]\n" if between == "refused" else wrong.replace("${value.address}", unreachable))
+        shops.wait_phases(between)
     sell(b"after it")
     archive.start()
-    if remedy == "correction":
-        roll_out(archive.link)
-    else:
+    if (between, remedy) == ("nothing", "start"):
         must(shops.manager, "fleet", "resume", "shops")
+    else:
+        roll_out(right)
     shops.wait_phases("done")
     for node in (shops.manager, archive):
         wait_until(lambda: readers.lines_so_far(node.events_dir, "sales") == [b"during the trial", b"after it"], 60)

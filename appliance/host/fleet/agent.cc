@@ -175,6 +175,10 @@ Result<> FleetAgent::take(const fleet::Orders& orders) {
                   .removed = state_.removed,
                   .narrowed = state_.narrowed};
   next.first = is_new() && !next.plan.configuration.empty();
+  // A first plan has a mistyped target, and its correction fails too. The invitation is no place to return to
+  // (end_trial()), so the first plan is. No revert then moves the events of that target; the correction does.
+  const bool corrects_first = is_new() && !state_.base.empty();
+  if (corrects_first) next.plan.move_queued = true;
   for (const fleet::Health::Fault& alarm : health.alarms)
     if (alarm.critical) next.alarms.push_back(alarm.code);
   // A change that has not passed its soak time must not pass as unchanged with the next plan.
@@ -191,7 +195,7 @@ Result<> FleetAgent::take(const fleet::Orders& orders) {
     const std::string in_file = update::sha256(config_.text);
     const bool good = (orders.outdated & fleet::kFollowsGoodPlan) != 0 &&
                       fleet::holdings_of(next.plan) != fleet::holdings_of(state_.plan);
-    if (!good && (in_file == state_.applied || in_file == state_.unproven)) {
+    if (!good && !corrects_first && (in_file == state_.applied || in_file == state_.unproven)) {
       next.applied = next.unproven = in_file;
       next.previous = state_.previous;
     }
