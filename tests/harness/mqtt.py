@@ -1,11 +1,13 @@
 """A real MQTT client (paho) that stores received messages. Skips the test if paho is not installed."""
 import threading
+import weakref
 
 import pytest
 
 from harness.waiting import wait_until
 
 paho = pytest.importorskip("paho.mqtt.client")
+NEWEST = weakref.WeakValueDictionary()  # the clients by port and client id
 
 
 class Client:
@@ -25,8 +27,19 @@ class Client:
         self.paho.on_message = self._message
         self.paho.on_subscribe = self._subscribed
         self.paho.on_publish = lambda client, data, mid, *more: self.published.setdefault(mid, True)
+        if client_id:
+            if earlier := NEWEST.get((port, client_id)):
+                earlier._give_way()
+            NEWEST[port, client_id] = self
         if connect:
             self.connect()
+
+    def _give_way(self):
+        """Paho reconnects by itself. After a restart of the node, it would take the session from the test's new client with
+        the same id, and that one would send its unacknowledged messages again."""
+        self.paho.reconnect_delay_set(3600, 3600)
+        if self.paho.socket() is None:
+            self.close()
 
     def _connected(self, client, data, flags, reason, properties=None):
         self.connack = (flags, int(getattr(reason, "value", reason)), properties)
