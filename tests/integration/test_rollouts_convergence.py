@@ -126,10 +126,11 @@ def test_a_failed_first_plan_stays_with_its_listeners_and_queues(shops, net, bet
         client.publish("sales/till", payload, qos=1)
         client.close()
     first = template(archive.link if remedy == "start" else nowhere(shops))
-    roll_out(first.replace("archive", "typo") if remedy == "new name" else first)
+    name = "typo" if remedy == "new name" else "archive"
+    roll_out(first.replace("archive", name))
     wait_alarm(gateway, "upstream_unreachable", "")
     sell(b"during the trial")
-    assert "is unreachable" in shops.wait_phases("alarmed")["detail"]
+    assert f"upstream {name} is unreachable" in shops.wait_phases("alarmed")["detail"]
     right = template(archive.link)
     if between != "nothing":
         unreachable = nowhere(shops)
