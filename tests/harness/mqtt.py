@@ -34,10 +34,14 @@ class Client:
         if connect:
             self.connect()
 
+    def stay_away(self):
+        """The client does not reconnect by itself after its next disconnection."""
+        self.paho.reconnect_delay_set(3600, 3600)
+
     def _give_way(self):
         """Paho reconnects by itself. After a restart of the node, it would take the session from the test's new client with
         the same id, and that one would send its unacknowledged messages again."""
-        self.paho.reconnect_delay_set(3600, 3600)
+        self.stay_away()
         if self.paho.socket() is None:
             self.close()
 

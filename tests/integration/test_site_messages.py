@@ -21,14 +21,10 @@ def shops(net):
         yield made
 
 
-def stay_away(client):
-    client.paho.reconnect_delay_set(3600, 3600)
-
-
 def clean_client(shops, node, name="", *filters):
     """A client with a clean session, which does not connect again by itself."""
     client = mqtt.Client(node.mqtt_port, name, version=5, connect=False)
-    stay_away(client)
+    client.stay_away()
     shops.clients.append(client.connect())
     if filters:
         client.subscribe([(one, mqtt.paho.SubscribeOptions(qos=1)) for one in filters])
@@ -40,7 +36,7 @@ def device_with_will(shops, node, name, expiry=None, delay=0):
     will = Properties(PacketTypes.WILLMESSAGE)
     will.WillDelayInterval = delay
     client.paho.will_set(f"shops/shop-1/{name}", name, 1, retain=True, properties=will)
-    stay_away(client)
+    client.stay_away()
     shops.clients.append(client.connect())
 
 
