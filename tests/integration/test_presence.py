@@ -116,3 +116,28 @@ def test_the_datacenter_knows_just_the_wills_that_are_routed_and_granted(sites, 
         client.stop()
     sites.start(gateway)
     wait_wills(dc, 0)
+
+
+def test_the_backlog_of_a_former_relay_brings_no_ended_will_back(sites, device):
+    dc = sites.datacenter()
+    relays = [sites.relay(dc, name) for name in ("relay-1", "relay-2")]
+    gateway = sites.gateway(*relays)
+    application = device(dc, "application", filters=["shops/#"])
+    sites.cables[gateway.name][1].cut()
+    device(gateway, "lamp", "shops/shop-1/lamp")
+    wait_wills(dc, 1)
+
+    sites.cut(relays[0])
+    leaving = devices.connect(broker_at(gateway.mqtt_port), "leaving", will={"topic": "shops/shop-1/leaving", "payload": "0"})
+    publish(gateway, {"shops/shop-1/backlog": "1"}, retain=False)
+    gateway.wait_idle()
+    sites.cut(gateway)
+    sites.cables[gateway.name][1].open()
+    leaving.send(wire.disconnect(5)).drop()
+    device(gateway, "press", "shops/shop-1/press")
+    device(gateway, "till", "shops/shop-1/till")
+    wait_wills(dc, 3)
+
+    sites.mend(relays[0])
+    application.wait(lambda: ("shops/shop-1/backlog", 1) in application.received)
+    wait_wills(dc, 3)

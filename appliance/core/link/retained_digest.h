@@ -97,10 +97,13 @@ struct RetainedRequest {
   std::vector<BeatenValue> beaten;
   std::vector<uint64_t> published_wills;  // the ids of those that the receiver has published
   bool wills_differ = false;
-  PH_FIELDS(marks, category, differing, peer::kMayEnd, beaten, published_wills, wills_differ)
+  bool wants_will_sum = false;
+  PH_FIELDS(marks, category, differing, peer::kMayEnd, beaten, published_wills, wills_differ, wants_will_sum)
 
   /// Returns false if it asks each sender for a new summary.
-  bool is_answer() const { return !differing.empty() || !beaten.empty() || !published_wills.empty() || wills_differ; }
+  bool is_answer() const {
+    return !differing.empty() || !beaten.empty() || !published_wills.empty() || wills_differ || wants_will_sum;
+  }
 };
 
 }  // namespace ph::link

@@ -102,7 +102,9 @@ void RemoteWills::keep_targets(const std::set<uint64_t>& targets) {
 void RemoteWills::add(uint64_t target, const event::OfferedValue& will, const port::Message& message) {
   const event::Block& block = will.message;
   Origin& origin = origins_[block.id.origin];
-  std::string key = key_of_will(wills_of(target, block), will.will);
+  const std::string route = wills_of(target, block);
+  order_.note(route, block, true);
+  std::string key = key_of_will(route, will.will);
   if (origin.wills.contains(key)) return;
   Record record{kWillVersion,
                 std::string(event::marks_of(block)),
@@ -134,6 +136,7 @@ std::optional<link::RetainedRequest> RemoteWills::take(uint64_t target, const ev
                                                        const event::WillList& list) {
   Origin& origin = origins_[block.id.origin];
   const std::string route = wills_of(target, block);
+  order_.note(route, block, list.restarts || !list.ended.empty());
   for (const uint64_t id : list.ended)
     if (const auto will = origin.wills.find(key_of_will(route, id)); will != origin.wills.end()) erase(origin, will);
   uint64_t sum = 0;
@@ -177,6 +180,7 @@ void RemoteWills::tick(const Node& node) {
   }
   std::erase_if(origins_, [](const auto& entry) { return entry.second.wills.empty(); });
   write();
+  order_.ask(now, node.answer);
 }
 
 void RemoteWills::publish_due(const NodeId& id, Origin& origin, const Site& site, const Node& node, size_t& left) {
@@ -193,7 +197,7 @@ void RemoteWills::publish_due(const NodeId& id, Origin& origin, const Site& site
     }
     will.published = true;
     const Duration down_for = now - origin.down_since.value_or(now);
-    if (!site.may_send(r.sent_topic) || (r.retain && has_moved(node.retained.find(r.topic), id, down_for))) continue;
+    if (!site.may_send(r.sent_topic) || (r.retain && has_moved(node.retained(r.topic), id, down_for))) continue;
     --left;
     if (!std::exchange(r.unreported, true)) changes_.put(key, peer::pack(r));
     // Without a stamp, it loses against each value of its site, and no route offers it to another one.

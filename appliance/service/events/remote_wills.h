@@ -19,7 +19,7 @@
 #include "codec/event/retained_state.h"
 #include "core/link/retained_digest.h"
 #include "port/message_sink.h"
-#include "port/retained_state.h"
+#include "service/events/will_order.h"
 #include "store/commit/committer.h"
 
 namespace ph::relay {
@@ -64,7 +64,7 @@ class RemoteWills {
   struct Node {
     std::function<std::optional<Site>(const NodeId& origin)> site_of;  // nullopt: it is replaced or forgotten
     port::MessageSink& broker;
-    port::RetainedState& retained;
+    std::function<std::optional<port::Message>(const std::string& topic)> retained;
     std::function<void(const link::RetainedRequest&)> answer;
   };
   /// Call it once a second.
@@ -112,6 +112,7 @@ class RemoteWills {
   port::Loop& loop_;
   commit::Committer& committer_;
   std::map<NodeId, Origin> origins_;
+  WillOrder order_;
   size_t bytes_ = 0;
   port::WriteBatch changes_;
   RemoteWillCounters counters_;

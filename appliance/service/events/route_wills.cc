@@ -64,6 +64,12 @@ void RouteWills::restart() {
   write();
 }
 
+void RouteWills::take(const link::RetainedRequest& request) {
+  if (request.wills_differ) restart();
+  if (request.wants_will_sum) compare();
+  if (!request.published_wills.empty()) take_published(request.published_wills);
+}
+
 /// The receiver repeats its report until the will has ended. So one whose client stays connected ends and begins again.
 void RouteWills::take_published(const std::vector<uint64_t>& ids) {
   if (!watch_) restart();

@@ -14,6 +14,7 @@
 #include <vector>
 
 #include "codec/event/retained_state.h"
+#include "core/link/retained_digest.h"
 #include "port/client_wills.h"
 #include "service/events/route_offers.h"
 
@@ -30,15 +31,16 @@ class RouteWills {
   /// Call when a receiver may be new, or the route may take other topics. The first call sends all wills, and a later
   /// one their sum.
   void compare();
-  /// Sends all wills again.
-  void restart();
-  /// Takes the report that a receiver has published these wills.
-  void take_published(const std::vector<uint64_t>& ids);
+  /// Takes what a receiver asks for or reports about the wills of this route.
+  void take(const link::RetainedRequest& request);
   /// Appends nothing more.
   void stop();
   bool writing() const { return commits_ > 0; }
 
  private:
+  /// Sends all wills again.
+  void restart();
+  void take_published(const std::vector<uint64_t>& ids);
   std::optional<event::Block> block_of(uint64_t id) const;
   void write();
   bool has_room();

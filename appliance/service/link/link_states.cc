@@ -88,7 +88,7 @@ void LinkStates::tick_wills(const Node& node) const {
     const fleet::Row& row = *found->second;
     return RemoteWills::Site{is_up(row), [&row, peers](std::string_view topic) { return grants(peers, row, topic); }};
   };
-  node.wills.tick({site_of, *node.broker, *node.retained, node.answer});
+  node.wills.tick({site_of, *node.broker, std::bind_front(&port::RetainedState::find, node.retained), node.answer});
 }
 
 /// A relay passes on the topics of its own senders only, so that no announcement can go round a circle of nodes.

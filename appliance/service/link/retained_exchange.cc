@@ -111,11 +111,8 @@ bool RetainedExchange::take(ByteView body) {
     if (route->category() == request->category) route->take(request->differing);
     route->take_beaten(request->beaten);
   }
-  for (const auto& route : wills_) {
-    if (route->category() != request->category) continue;
-    if (request->wills_differ) route->restart();
-    if (!request->published_wills.empty()) route->take_published(request->published_wills);
-  }
+  for (const auto& route : wills_)
+    if (route->category() == request->category) route->take(*request);
   if (!request->published_wills.empty()) compare_routes();  // a retained will has replaced a value there
   return true;
 }
