@@ -187,7 +187,7 @@ Flush::Rows Flush::present_rows() const {
   Rows rows;
   for (const port::EventSource* source : events_.sources()) {
     admin::FlushRow& row = rows[{source->route(), source->target()}];
-    const port::TargetCounters counters = source->counters();
+    const port::TargetCounters counters = events_.targets().counters_of(*source);
     row.route = source->route();
     row.target = source->target();
     row.queued += counters.queued;

@@ -30,7 +30,7 @@ std::vector<admin::RouteRow> RouteWatch::rows() const {
   std::vector<admin::RouteRow> out;
   std::map<std::pair<std::string, std::string>, port::TargetCounters> sums;
   for (const port::EventSource* source : assembly_.events().sources())
-    add_counters(sums[{source->route(), source->target()}], source->counters());
+    add_counters(sums[{source->route(), source->target()}], assembly_.events().targets().counters_of(*source));
   if (const Receiver* receiver = assembly_.events().receiver())
     for (const auto& input : receiver->inputs())
       for (const auto& [route, c] : input->direct_counters()) {
@@ -64,7 +64,7 @@ std::vector<admin::RouteRow> RouteWatch::rows() const {
         out.back().replayed = replayed[it->first];
       }
   for (const RetryQueue& q : assembly_.events().queues().received())
-    out.push_back({q.route, q.target, q.source->counters(), std::nullopt});
+    out.push_back({q.route, q.target, assembly_.events().targets().counters_of(*q.source), std::nullopt});
   return out;
 }
 

@@ -257,6 +257,12 @@ void Targets::hurry(const port::EventSource& source) const {
   for (const auto& output : outputs_) output->hurry(source);
 }
 
+port::TargetCounters Targets::counters_of(const port::EventSource& source) const {
+  port::TargetCounters out = source.counters();
+  for (const auto& output : outputs_) output->count_unwritten(source, out);
+  return out;
+}
+
 bool Targets::repeats_write(const port::EventSource& source) const {
   return std::ranges::any_of(outputs_, [&](const auto& output) { return output->repeats_write(source); });
 }

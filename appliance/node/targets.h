@@ -61,6 +61,8 @@ class Targets {
   /// Both call the function of relay::Output for each target.
   void hurry(const port::EventSource& source) const;
   bool repeats_write(const port::EventSource& source) const;
+  /// Returns the counters of a source, in which only the events that its target has count as delivered.
+  port::TargetCounters counters_of(const port::EventSource& source) const;
 
   /// Asks an upstream, by its place in the settings, which topics of these categories it subscribes to.
   void ask(size_t upstream, const std::set<std::string>& categories);

@@ -86,3 +86,18 @@ def test_a_node_that_starts_on_a_failing_disk_loses_nothing(net, disk):
     wait_until(lambda: relay.route("all")["queued"] == 0, 60, relay.status)
     readers.check_once([readers.lines(far.events_dir, "clicks")], {"s": 5_000})
     net.stop()
+
+
+def test_lines_count_as_delivered_only_when_the_files_have_them(net, disk):
+    node = net.node("gw", agent={}, receiver={}, routes=[{"name": "all", "to": ["files"]}])
+    failing = disk(node)
+    failing.start()
+    failing.fail("write", node.events_dir)
+    writers.append(node.source_dir / "a.log", b"one\ntwo\n")
+    node.wait_log("files_target_waits")
+    row = node.route("all")
+    assert (row["delivered"], row["queued"]) == (0, 2)
+    failing.heal()
+    node.wait_idle(flush=False)
+    assert readers.lines(node.events_dir, "a") == [b"one", b"two"]
+    assert node.total("delivered") == 2

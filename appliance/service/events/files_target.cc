@@ -1,5 +1,7 @@
 #include "service/events/files_target.h"
 
+#include <algorithm>
+
 #include "base/guarded.h"
 #include "base/log.h"
 #include "port/strand_source.h"
@@ -34,6 +36,15 @@ void FilesTarget::stop() {
   finishing_ = stopped_ = true;
   retry_->cancel();
   look_again_->cancel();
+}
+
+/// The cursor moves first, because it is committed with the data. Without this, a script that waits for an empty queue
+/// would read the files too early, and the events that a failing disk refuses would show as delivered.
+void FilesTarget::count_unwritten(const port::EventSource& source, port::TargetCounters& counters) const {
+  if (&source != &source_) return;
+  const uint64_t events = std::min(unwritten_, counters.delivered);
+  counters.delivered -= events;
+  counters.queued += events;
 }
 
 void FilesTarget::pump() {
@@ -136,6 +147,7 @@ void FilesTarget::advance(const port::Batch& batch) {
   ++advancing_;
   port::in_turn(source_, [this, stream = batch.stream, last = batch.last, events = batch.events] {
     entries_.append(source_.advance_entries(stream, last, events));
+    unwritten_ += events;
     if (--advancing_ == 0 && std::exchange(awaits_entries_, false)) loop_.post(guarded(alive_, [this] { write(); }));
   });
 }
@@ -163,6 +175,7 @@ void FilesTarget::write() {
     planned_bytes_ = 0;
     refused_.clear();
     entries_ = {};
+    unwritten_ = 0;
     pump_.soon();
   });
   // A spool keeps its events until the cursor is synced, so a power cut only makes this target write them again.

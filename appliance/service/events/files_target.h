@@ -36,6 +36,7 @@ class FilesTarget final : public Output {
   /// Repeats no failed commit any more. A group that is being written stays complete.
   void stop() override;
   bool repeats_write(const port::EventSource& source) const override { return &source == &source_ && failed_; }
+  void count_unwritten(const port::EventSource& source, port::TargetCounters& counters) const override;
 
  private:
   void pump();
@@ -56,6 +57,7 @@ class FilesTarget final : public Output {
   std::map<std::string, uint64_t> planned_;  // bytes of the group by category, before write() passes them to the sink
   uint64_t planned_bytes_ = 0;
   port::WriteBatch entries_;
+  uint64_t unwritten_ = 0;            // events that `entries_` count as delivered
   size_t advancing_ = 0;              // batches of the group whose entries a busy source still owes
   bool awaits_entries_ = false;       // the group is complete otherwise
   std::vector<port::Batch> waiting_;  // above the cursor

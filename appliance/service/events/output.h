@@ -29,6 +29,8 @@ class Output {
   virtual void hurry(const port::EventSource& /*source*/) {}
   /// Returns true if the cursor of `source` has passed events whose write has failed, and will be repeated.
   virtual bool repeats_write(const port::EventSource& /*source*/) const { return false; }
+  /// Takes the counters of `source`, and counts events as queued that its cursor has passed before their write.
+  virtual void count_unwritten(const port::EventSource& /*source*/, port::TargetCounters& /*counters*/) const {}
 };
 
 /// An output to other machines: one [[upstream]].
