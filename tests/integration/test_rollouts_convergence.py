@@ -382,6 +382,10 @@ def test_a_plan_finalizes_after_its_soak_time_and_only_while_its_rollout_runs(sh
     must(manager, "fleet", "resume", "shops")
     shops.wait_phases("done")
     assert levels.level_of(gateway) == levels.CURRENT
+    serial = shops.rollout()["serial"]
+    shops.roll_out([gateway], template=None, finalize=True, soak="8s")  # as after the next upgrade of its package
+    assert shops.rollout()["serial"] > serial
+    shops.wait_phases("done")
 
 
 @pytest.mark.parametrize("password, warns", [('"hunter2"', True), ('"${value.site}"', True), ('"(secret)"', False),

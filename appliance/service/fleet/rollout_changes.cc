@@ -263,7 +263,10 @@ bool is_signed_again(const table::TableStore& tables, const GroupBundle& group) 
   const auto rollout = decode_row<Rollout>(tables.find(kRolloutPrefix + group.group));
   if (!rollout || group.content.empty() || rollout->content != group.content) return false;
   return std::ranges::none_of(group.plans, [&](const std::string& bytes) {
-    const Course course = course_of(tables, read_plan(bytes).value_or(Plan{}).name);
+    const Plan plan = read_plan(bytes).value_or(Plan{});
+    // A package manager may have upgraded the gateway since the last rollout, and the manager knows no data levels.
+    if (plan.finalize && rollout->completed) return true;
+    const Course course = course_of(tables, plan.name);
     return course.needs_higher_serial() || (course.current && course.current->group != group.group);
   });
 }
