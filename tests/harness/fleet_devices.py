@@ -16,14 +16,17 @@ class Devices:
     def __init__(self, shops):
         self.shops, self.folder = shops, shops.folder / "devices"
 
-    def start_gateway(self, name, *options, **keys):
+    def add_gateway(self, name, *options, **keys):
         """Returns a gateway with the listener of the generated template."""
         gateway = self.shops.add_gateway(name, "--allow", "config", *options, **keys)
         gateway.tls_port = self.shops.net.ports.take()
         gateway.tables["listener"] = [{"name": "devices", "bind": f"127.0.0.1:{gateway.tls_port}", "tls": True,
                                        "allow_anonymous": False, "certificate_as": "username"}]
         gateway.write_config()
-        return gateway.start()
+        return gateway
+
+    def start_gateway(self, name, *options, **keys):
+        return self.add_gateway(name, *options, **keys).start()
 
     def save_keys(self):
         (self.shops.folder / "gateway-keys.csv").write_text(run(self.shops.manager, "fleet", "keys").stdout)

@@ -40,7 +40,7 @@ def test_devices_pass_an_old_relay_and_an_old_gateway_admits_no_more(shops, old)
     shops.add_manager().start()
     relay, devices = shops.add_relay(), Devices(shops)
     relay.program = old
-    shop = devices.start_gateway("shop-1", via=relay.start())
+    shop = levels.as_upgraded(devices.add_gateway("shop-1", via=relay.start())).start()
     wait_enrolled(shop)
     shops.describe([shop])
     devices.save_keys()
