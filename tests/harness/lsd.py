@@ -173,6 +173,8 @@ class Server:
         self.requests = []   # per request: [(category, inode, offset, number of lines)]
         self.busy = self.busiest = self.bytes_max = self.connections = 0
         self.open = set()
+        self.answering = threading.Event()  # while it is clear, requests are written but not answered
+        self.answering.set()
         self.listener = socket.socket()
         self.listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         self.listener.bind(("127.0.0.1", port))
@@ -221,6 +223,7 @@ class Server:
                     for line in lines:
                         assert line.endswith(b"\n"), line[-40:]
                         self.lines.setdefault(category, []).append(line[:-1])
+        self.answering.wait(600)
         if self.tick:
             time.sleep(self.tick - time.monotonic() % self.tick)
         with self.lock:

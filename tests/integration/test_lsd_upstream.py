@@ -45,11 +45,23 @@ def test_lines_arrive_in_order_over_several_connections(net, rng, servers):
     wait_until(lambda: server.count() == 32000, 30, lambda: str(server.count()))
     for n, lines in enumerate(written):
         readers.check_once([received(server, f"cat{n}")], lines)
-    assert server.busiest > 1, "one request after the other"
     assert server.bytes_max < 4 * MIB
     edge.balanced()
     assert edge.route("all")["delivered"] == 32000 and edge.route("all")["maybe_duplicate"] == 0
     wait_until(lambda: not [path for path in edge.source_dir.rglob("*") if path.is_file()], 30, "delivered files are deleted")
+
+
+def test_a_category_does_not_wait_for_the_answer_to_another_one(net, servers):
+    server = servers()
+    edge = edge_to(net, server, agent=QUICK_AGENT)
+    net.start()
+    server.answering.clear()
+    for category in "clicks", "orders":
+        writers.append(edge.source_dir / category / "a.log", b"line\n")
+        wait_until(lambda category=category: received(server, category), 30, category)
+    assert server.busiest > 1, "one request after the other"
+    server.answering.set()
+    net.wait_drained()
 
 
 def test_gzip_on_the_way(net, servers):
