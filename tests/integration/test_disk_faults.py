@@ -95,7 +95,7 @@ def test_lines_count_as_delivered_only_when_the_files_have_them(net, disk):
     failing.fail("write", node.events_dir)
     writers.append(node.source_dir / "a.log", b"one\ntwo\n")
     node.wait_log("files_target_waits")
-    row = node.route("all")
+    row = node.route("all")  # once
     assert (row["delivered"], row["queued"]) == (0, 2)
     failing.heal()
     node.wait_idle(flush=False)

@@ -42,7 +42,9 @@ void FilesTarget::stop() {
 /// would read the files too early, and the events that a failing disk refuses would show as delivered.
 void FilesTarget::count_unwritten(const port::EventSource& source, port::TargetCounters& counters) const {
   if (&source != &source_) return;
-  const uint64_t events = std::min(unwritten_, counters.delivered);
+  uint64_t events = 0;
+  for (size_t i = 0; i + advancing_ < group_.size(); ++i) events += group_[i].events;
+  events = std::min(events, counters.delivered);
   counters.delivered -= events;
   counters.queued += events;
 }
@@ -138,8 +140,7 @@ bool FilesTarget::place(port::Batch batch) {
     refused_.emplace(batch.stream, first);
     source_.rejected(batch.stream, first, last, encoded, fault);
   });
-  advance(batch);
-  group_.push_back(std::move(batch));
+  advance(group_.emplace_back(std::move(batch)));
   return true;
 }
 
@@ -147,7 +148,6 @@ void FilesTarget::advance(const port::Batch& batch) {
   ++advancing_;
   port::in_turn(source_, [this, stream = batch.stream, last = batch.last, events = batch.events] {
     entries_.append(source_.advance_entries(stream, last, events));
-    unwritten_ += events;
     if (--advancing_ == 0 && std::exchange(awaits_entries_, false)) loop_.post(guarded(alive_, [this] { write(); }));
   });
 }
@@ -175,7 +175,6 @@ void FilesTarget::write() {
     planned_bytes_ = 0;
     refused_.clear();
     entries_ = {};
-    unwritten_ = 0;
     pump_.soon();
   });
   // A spool keeps its events until the cursor is synced, so a power cut only makes this target write them again.

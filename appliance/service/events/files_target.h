@@ -57,7 +57,6 @@ class FilesTarget final : public Output {
   std::map<std::string, uint64_t> planned_;  // bytes of the group by category, before write() passes them to the sink
   uint64_t planned_bytes_ = 0;
   port::WriteBatch entries_;
-  uint64_t unwritten_ = 0;            // events that `entries_` count as delivered
   size_t advancing_ = 0;              // batches of the group whose entries a busy source still owes
   bool awaits_entries_ = false;       // the group is complete otherwise
   std::vector<port::Batch> waiting_;  // above the cursor
