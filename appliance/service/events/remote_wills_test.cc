@@ -5,7 +5,6 @@
 
 #include <array>
 #include <deque>
-#include <format>
 #include <ranges>
 
 #include "base/log.h"
@@ -73,7 +72,7 @@ class TwoSites {
 
   void connect(const std::string& prefix) {
     const uint64_t id = random().next() | 1;
-    clients_.connect(id, std::format("{}/{}", prefix, id));
+    clients_.connect(id, prefix + "/" + std::to_string(id));
   }
   void disconnect() {
     if (!clients_.topics.empty()) clients_.disconnect(clients_.topics.begin()->first);
