@@ -273,7 +273,12 @@ void SessionClaims::on(uint32_t from, const RequestSession& m) {
     sessions_.end(*client);
     client = nullptr;
   }
-  if (!client) return context_.mail.send(from, SessionAbsent{m.ticket, ended_durable});
+  if (!client) {
+    // Batches leave one after the other. If the new connection ended before the last one has left, its "connected"
+    // would not wait any longer, and would overtake the "disconnected" of the old one.
+    context_.mail.push();
+    return context_.mail.send(from, SessionAbsent{m.ticket, ended_durable});
+  }
   // The result of an open PUBLISH must find the session, or its placeholder, on some worker at all times.
   if (client->session->subscriptions().empty() && !client->session->is_taking(1))
     return on(from, FetchSession{m.key, m.ticket});
