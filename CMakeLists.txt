@@ -47,22 +47,13 @@ add_compile_options(-Wall -Wextra -Wpedantic -Werror -Wshadow -Wnon-virtual-dtor
                     -Wimplicit-fallthrough -fno-omit-frame-pointer
                     # designated initializers leave the other members at their defaults
                     -Wno-missing-field-initializers)
-# libstdc++ 12 marks its own std::stable_sort as deprecated, and clang warns in code that uses it.
-if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang")
-  add_compile_options(-Wno-deprecated-declarations)
-endif()
 if(CMAKE_CXX_COMPILER_ID STREQUAL GNU)
-  # False positives of GCC 12's middle end in std::string and std::variant at -O2 (PR 105651, 105329, 80635).
   if(PH_UNITY)
-    list(APPEND gcc_false -Wno-subobject-linkage)  # the anonymous namespace of a source that a unit includes
+    add_compile_options(-Wno-subobject-linkage)  # the anonymous namespace of a source that a unit includes
   endif()
-  list(APPEND gcc_false -Wno-restrict -Wno-maybe-uninitialized -Wno-stringop-overflow -Wno-array-bounds -Wno-stringop-overread
-                -Wno-dangling-reference)
-  add_compile_options(${gcc_false})
   # The garbage collection of the compiler starts at twice this size (KiB) instead of 256 MB, so that two processes fit
   # into 4 GB.
   add_compile_options("SHELL:--param ggc-min-heapsize=500000")
-  add_link_options(${gcc_false})  # with link-time optimization the warnings appear there
 endif()
 if(CMAKE_INTERPROCEDURAL_OPTIMIZATION AND CMAKE_CXX_COMPILER_ID STREQUAL GNU AND CMAKE_SYSTEM_PROCESSOR STREQUAL x86_64)
   # GCC clears structs of a few hundred bytes with `rep stos`, whose start costs 4 % of a QoS 1 message; memset() is faster.
