@@ -51,6 +51,8 @@ if(CMAKE_CXX_COMPILER_ID STREQUAL GNU)
   if(PH_UNITY)
     add_compile_options(-Wno-subobject-linkage)  # the anonymous namespace of a source that a unit includes
   endif()
+  add_compile_options(-Wno-maybe-uninitialized)  # false findings in the destructors of std::set and std::shared_ptr
+  add_link_options(-Wno-maybe-uninitialized)     # with link-time optimization they appear there
   # The garbage collection of the compiler starts at twice this size (KiB) instead of 256 MB, so that two processes fit
   # into 4 GB.
   add_compile_options("SHELL:--param ggc-min-heapsize=500000")
