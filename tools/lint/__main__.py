@@ -4,6 +4,7 @@
   clocks, names, text  conventions that have a pattern
   documents            every named Markdown file exists; ARCHITECTURE.md names each room, and functions that exist
   manual               the README reaches each page; each link, verb, flag and key in a page exists; no task names a release
+  figures              a figure that a page quotes, and each result in the README, agrees with docs/performance.md
   classes              a class above the limits has its size in appliance/large_classes.toml, and does not grow
   disk formats         code takes prefixes and versions from the table of stored records, whose released rows stay
   language             comments and documents name their subject: at most 3 vague words per 1,000 in a changed file
@@ -28,6 +29,7 @@ import cpp_format
 import dashboard_lint
 import documents
 import edits
+import figures
 import floors
 import formats
 import language
@@ -132,7 +134,7 @@ def main():
         reports = [pool.submit(language.check, ROOT, files, set(changed_files(asked.base))),
                    pool.submit(check_structure, files, cpp, asked.lengths)]
         rules = [pool.submit(floors.check, ROOT, cpp),
-                 *(pool.submit(rule.check, ROOT, files) for rule in (text, scripts, formats, manual, live_reads))]
+                 *(pool.submit(rule.check, ROOT, files) for rule in (text, scripts, formats, manual, figures, live_reads))]
         faults += run_linters(files, cpp, asked)
     for rule in rules:
         faults += rule.result()
