@@ -41,7 +41,7 @@ endif()
 if(PH_TESTS)
   # Adds a test that runs one file with pytest, or the part N/M of its tests.
   function(ph_python_test name label script part)
-    add_test(NAME ${name} COMMAND pytest-3 --junitxml=${CMAKE_BINARY_DIR}/reports/${name}.xml ${script})
+    add_test(NAME ${name} COMMAND ${CMAKE_SOURCE_DIR}/tools/dev pytest --junitxml=${CMAKE_BINARY_DIR}/reports/${name}.xml ${script})
     set_tests_properties(${name} PROPERTIES LABELS ${label} TIMEOUT 1800 REQUIRED_FILES ${script} ENVIRONMENT
       "PH_PART=${part};PH_TARGET=process_tests;POSTHOUSE=$<TARGET_FILE:posthouse>;BROKER_MAIN=$<TARGET_FILE:broker_main>;MQTT_JS=${CMAKE_SOURCE_DIR}/build/interop")
   endfunction()
@@ -145,7 +145,7 @@ if(PH_TESTS)
       endforeach()
     endforeach()
   endforeach()
-  add_test(NAME spec.statements COMMAND /usr/bin/python3 ${here}/spec/coverage.py)  # Debian's, which has pytest
+  add_test(NAME spec.statements COMMAND ${CMAKE_SOURCE_DIR}/tools/dev spec)
   file(GLOB scripts CONFIGURE_DEPENDS ${here}/spec/coverage.py ${here}/spec/statements.toml)
   set_tests_properties(spec.statements PROPERTIES LABELS spec TIMEOUT 60 REQUIRED_FILES "${scripts}")
 endif()

@@ -8,6 +8,7 @@
 # The mirrors, the transport options of apt, the certificate authorities, the compiler cache and Node.js are those of this machine.
 set -euo pipefail
 cd "$(dirname "$0")/.."
+. tools/environment.sh
 
 release=${1:?release} verb=${2:?verb}
 shift 2
@@ -18,7 +19,7 @@ case "$release" in
 esac
 
 tools/install.sh chroot dashboard
-cache=${XDG_CACHE_HOME:-$HOME/.cache}/posthouse
+cache=$tools_cache
 root=$cache/debian-$release-clean
 as_root=()
 if [ "$(id -u)" != 0 ]; then
@@ -50,7 +51,7 @@ fi
 
 if [ "$verb" = try ]; then
   exec "${as_root[@]}" unshare --mount --fork --pid --kill-child -- \
-    /usr/bin/python3 tests/package/try_package.py "$root" "$(readlink -f "${1:?package}")"
+    "$python_environment/bin/python3" tests/package/try_package.py "$root" "$(readlink -f "${1:?package}")"
 fi
 
 clean=$root

@@ -32,8 +32,6 @@ sign_of() {
     libyaml-dev) echo header yaml.h ;;
     libzstd-dev) echo header zstd.h ;;
     zlib1g-dev) echo header zlib.h ;;
-    python3-paho-mqtt) echo module paho.mqtt ;;
-    python3-*) echo module "${1#python3-}" ;;
     debian-archive-keyring) echo file /usr/share/keyrings/debian-archive-keyring.gpg ;;
     ovmf) echo file /usr/share/OVMF ;;
     qemu-efi-aarch64) echo file /usr/share/AAVMF ;;
@@ -73,7 +71,6 @@ exists() { # KIND NAME
     cmake) { echo "cmake version $2"; cmake --version | sed -n 1p; } | sort --version-sort --check ;;
     boost) holds "BOOST_VERSION / 100 % 1000 >= ${2#1.}" boost/version.hpp ;;
     header) holds "__has_include(<$2>)" ;;
-    module) python3 -c "import $2" ;;
     file) compgen -G "$2" ;;
     program) PATH=$PATH:/usr/sbin:/sbin command -v "$2" ;;
   esac >/dev/null 2>&1

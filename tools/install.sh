@@ -3,11 +3,14 @@
 # through sudo. It asks dpkg first, so it takes a tenth of a second if no package is missing. On another system it lists the
 # dependencies, and succeeds if they exist; with apt, as on Ubuntu, it installs the missing ones.
 #   tools/install.sh [build] [dashboard] [test] [interop] [browser] [demo] [lint] [fuzz] [chroot] [package] [image]
-#                    [container] [servers]      (default: all but servers)
+#                    [container] [python] [servers]      (default: all but servers)
+# python installs the environment of tools/requirements.txt; so does each set whose tools are written in Python.
 # servers installs the tools with which tools/servers/install.sh gets Kafka, and runs it.
 # interop installs MQTT.js, sparkplug-client and the exporters of OpenTelemetry, as in tests/interop/package-lock.json, to build/interop.
 # browser and lint also install the packages of appliance/dashboard/package-lock.json beside that file.
 set -euo pipefail
+cd "$(dirname "$(readlink -f "$0")")/.."
+. tools/environment.sh
 
 say() { printf '\n\033[1m%s\033[0m\n' "$*" >&2; }
 
@@ -22,44 +25,60 @@ esac
 build=(g++ cmake ninja-build pkg-config ccache mold "$boost" libmbedtls-dev libssl-dev libleveldb-dev libsnappy-dev
   libcrypt-dev libtomlplusplus-dev libsystemd-dev libfmt-dev libspdlog-dev libcli11-dev libzstd-dev zlib1g-dev libre2-dev libgtest-dev
   libgmock-dev libbenchmark-dev libprotozero-dev librdkafka-dev libyaml-dev liblz4-dev libidn-dev libdeflate-dev)
-containers=(binutils ca-certificates patchelf python3-yaml skopeo tzdata umoci)
-test=(fdisk python3 python3-pytest python3-paho-mqtt python3-plyvel mosquitto mosquitto-clients prometheus fail2ban faketime
+python=(ca-certificates g++ libleveldb-dev)  # pip compiles plyvel
+containers=(binutils ca-certificates patchelf skopeo tzdata umoci)
+test=(fdisk mosquitto mosquitto-clients prometheus fail2ban faketime
   procps strace openssl haproxy etcd-server iproute2 git groff-base nftables openssh-client systemd dbus-daemon
   e2fsprogs mount mtools qemu-utils jq curl xz-utils zstd lz4 tzdata rsyslog rsyslog-gnutls kcat logrotate bindfs
   "${containers[@]}" "${databases[@]}")
 interop=(libatomic1)  # for Node.js, which Debian has only in older versions
 dashboard=(cmake ca-certificates "${interop[@]}")
 browser=(chromium fonts-inter "${interop[@]}")
-demo=(python3 curl mosquitto-clients procps iproute2)
-lint=(python3 git flake8 mypy shellcheck clang-format-19 clang-tidy-19 universal-ctags ca-certificates "${interop[@]}")
+demo=(curl mosquitto-clients procps iproute2)
+lint=(git shellcheck clang-format-19 clang-tidy-19 universal-ctags ca-certificates "${interop[@]}")
 fuzz=(clang-19 libclang-rt-19-dev llvm-19)
 chroot=(mmdebstrap debian-archive-keyring)
 package=(dpkg-dev file)
 image=(mmdebstrap debian-archive-keyring genisoimage qemu-system-x86 qemu-system-arm qemu-utils ovmf qemu-efi-aarch64 swtpm mtools zstd
-  socat u-boot-qemu mosquitto-clients curl cpio kmod openssl openssh-client python3 python3-pytest)
-container=(mmdebstrap debian-archive-keyring python3 "${containers[@]}")
+  socat u-boot-qemu mosquitto-clients curl cpio kmod openssl openssh-client)
+container=(mmdebstrap debian-archive-keyring "${containers[@]}")
 servers=(default-jre-headless maven)
 
 sets=("$@")
 [ ${#sets[@]} -gt 0 ] || sets=(build dashboard test interop browser demo lint fuzz chroot package image container)
+asked_for() { [[ " ${sets[*]} " =~ \ ($1)\  ]]; }
+! asked_for 'test|demo|lint|chroot|image|container' || sets+=(python)
 wanted=()
 for set in "${sets[@]}"; do
   case "$set" in
-    build | dashboard | test | interop | browser | demo | lint | fuzz | chroot | package | image | container | servers) declare -n of="$set"; wanted+=("${of[@]}"); unset -n of ;;
-    *) echo "tools/install.sh: no such set: $set (build dashboard test interop browser demo lint fuzz chroot package image container servers)" >&2; exit 2 ;;
+    build | dashboard | test | interop | browser | demo | lint | fuzz | chroot | package | image | container | python | servers) declare -n of="$set"; wanted+=("${of[@]}"); unset -n of ;;
+    *) echo "tools/install.sh: no such set: $set (build dashboard test interop browser demo lint fuzz chroot package image container python servers)" >&2; exit 2 ;;
   esac
 done
 
-if [[ " ${sets[*]} " =~ \ (dashboard|interop|browser|lint)\  ]] && ! command -v npm >/dev/null; then
+if asked_for 'dashboard|interop|browser|lint' && ! command -v npm >/dev/null; then
   echo "tools/install.sh: install Node.js 26 with npm first; Debian's version is too old" >&2
   exit 1
 fi
 
+python_packages() {
+  asked_for python && [ ! -e "$python_environment/.ready" ] || return 0
+  mkdir -p "$tools_cache"
+  (
+    flock 9 # against another checkout
+    [ ! -e "$python_environment/.ready" ] || exit 0
+    say "Installing the Python packages of tools/requirements.txt in $python_environment."
+    "python$(<.python-version)" -m venv --clear "$python_environment"
+    "$python_environment/bin/pip" install --quiet --no-deps --requirement tools/requirements.txt
+    "$python_environment/bin/pip" check
+    touch "$python_environment/.ready"
+  ) 9>"$tools_cache/install.lock" >&2
+}
+
 # Installs the clients for Node.js, unless build/interop has these versions.
 node_modules() {
-  [[ " ${sets[*]} " == *" interop "* ]] || return 0
-  local from to=build/interop
-  from=$(dirname "$(readlink -f "$0")")/../tests/interop
+  asked_for interop || return 0
+  local from=tests/interop to=build/interop
   cmp -s "$from/package-lock.json" "$to/package-lock.json" && [ -d "$to/node_modules/mqtt" ] && return 0
   mkdir -p "$to"
   cp "$from/package.json" "$from/package-lock.json" "$to/"
@@ -73,9 +92,8 @@ node_modules() {
 
 # Installs the tools of the dashboard's tests and linters, unless these versions are installed.
 dashboard_modules() {
-  [[ " ${sets[*]} " =~ \ (browser|lint)\  ]] || return 0
-  local at
-  at=$(dirname "$(readlink -f "$0")")/../appliance/dashboard
+  asked_for 'browser|lint' || return 0
+  local at=appliance/dashboard
   cmp -s "$at/package-lock.json" "$at/node_modules/.installed" && return 0
   (cd "$at" && npm ci --ignore-scripts --no-audit --no-fund >&2)
   cp "$at/package-lock.json" "$at/node_modules/.installed"
@@ -93,7 +111,7 @@ else
 fi
 if [ ${#missing[@]} -gt 0 ] && { [ "${ID:-}" != debian ] || ! has_apt; }; then
   say "This is not Debian. The dependencies of '${sets[*]}', by the names of Debian's packages:"
-  absent=$("$(dirname "$(readlink -f "$0")")/dependencies.sh" "${missing[@]}")
+  absent=$(tools/dependencies.sh "${missing[@]}")
   mapfile -t missing < <(printf %s "$absent")
   if [ ${#missing[@]} -gt 0 ] && ! has_apt; then
     echo "Install the missing ones with the tools of this system, and repeat the command. CXX and CPATH name other places." >&2
@@ -101,6 +119,7 @@ if [ ${#missing[@]} -gt 0 ] && { [ "${ID:-}" != debian ] || ! has_apt; }; then
   fi
 fi
 if [ ${#missing[@]} -eq 0 ]; then
+  python_packages
   node_modules
   dashboard_modules
   exit 0
@@ -126,5 +145,6 @@ if ! known || ! install; then
   "${apt[@]}" update >&2
   install
 fi
+python_packages
 node_modules
 dashboard_modules

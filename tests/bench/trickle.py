@@ -61,7 +61,7 @@ def main():
     asked = options()
     limits = tomllib.loads((HERE / "trickle_limits.toml").read_text()) if asked.check else {}
     failed = 0
-    with multiprocessing.Pool(len(asked.rows), maxtasksperchild=1) as pool:
+    with multiprocessing.get_context("fork").Pool(len(asked.rows), maxtasksperchild=1) as pool:
         results = {}
         for name in asked.rows:
             results[name] = pool.apply_async(run_row, (asked, name))

@@ -29,9 +29,10 @@ class UnitRunner:
         (self.folder / "config").write_text(str(config))
         commands = self.folder / "bin"
         commands.mkdir(exist_ok=True)
+        python = os.path.realpath(sys.executable)  # other users may not enter the folder of the virtual environment
         for name in ("systemctl", "systemd-run", "journalctl"):
             path = commands / name
-            path.write_text(f"#!/bin/sh\nexec {sys.executable} -ES {__file__} {self.folder} {name} \"$@\"\n")
+            path.write_text(f"#!/bin/sh\nexec {python} -ES {__file__} {self.folder} {name} \"$@\"\n")
             path.chmod(0o755)
         return {**os.environ, "PATH": f"{commands}:{os.environ['PATH']}"}
 

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Installs a package in a clean Debian system, uses the broker, upgrades, removes and purges it.
 
 `tools/debian.sh RELEASE try PACKAGE` runs this as root in a mount namespace of its own: try_package.py ROOT PACKAGE. ROOT

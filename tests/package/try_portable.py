@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Tests portable archives, as root: try_portable.py ARCHIVE...
 
 Each program runs tests/integration/test_portable.py, that for ARM64 in QEMU. The archive for x86-64 is also installed, used,
@@ -97,7 +97,7 @@ def main():
         architecture = archive.name.removesuffix(".tar.gz").rpartition("_")[2]
         with foreign.programs(architecture):
             # The fixtures require a program of this machine, which these tests never run.
-            subprocess.run(["pytest-3", "-v", "-p", "no:cacheprovider", roots.TREE / "tests/integration/test_portable.py"],
+            subprocess.run([sys.executable, "-m", "pytest", "-v", roots.TREE / "tests/integration/test_portable.py"],
                            env={**os.environ, "PH_PORTABLE": str(archive), "POSTHOUSE": "/bin/false"}, check=True)
         if architecture == "x86-64":
             try_install(archive)

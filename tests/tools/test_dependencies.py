@@ -11,10 +11,10 @@ TREE = pathlib.Path(__file__).resolve().parents[2]
 
 
 def install(folder, *without):
-    for name in {"bash", "c++", "cmake", "dirname", "ninja", "pkg-config", "readlink", "sed", "sort"} - set(without):
+    for name in set("bash c++ cat cmake dirname ninja pkg-config readlink sed sha256sum sort".split()) - set(without):
         (folder / name).symlink_to(shutil.which(name, path=os.defpath))
-    return subprocess.run([TREE / "tools/install.sh", "build"], env={"PATH": str(folder)}, capture_output=True, text=True,
-                          timeout=120)
+    return subprocess.run([TREE / "tools/install.sh", "build"], env={"PATH": str(folder), "HOME": str(folder)},
+                          capture_output=True, text=True, timeout=120)
 
 
 def test_it_lists_the_dependencies_and_continues(tmp_path):

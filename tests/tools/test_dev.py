@@ -31,8 +31,8 @@ class Tree:
         self.root = root
         self.lines = ["cmake_minimum_required(VERSION 3.25)", "project(tree LANGUAGES NONE)", "enable_testing()"]
         shutil.copytree(TREE / "tools/suite", root / "tools/suite")
-        for name in ("tools/dev", "CMakePresets.json", ".gitignore", "tests/conftest.py", "tests/pytest.ini",
-                     "tests/harness/waiting.py"):
+        for name in ("tools/dev", "tools/environment.sh", "tools/requirements.txt", ".python-version", "CMakePresets.json",
+                     ".gitignore", "tests/conftest.py", "tests/pytest.ini", "tests/harness/waiting.py"):
             shutil.copymode(TREE / name, self.write(name, (TREE / name).read_text()))
         shutil.copy("/bin/true", root / "tools/install.sh")
         self.write("tests/suite.toml", RULES)
@@ -49,7 +49,7 @@ class Tree:
                        f"set_tests_properties({name} PROPERTIES REQUIRED_FILES {source} ENVIRONMENT GTEST_OUTPUT=xml:{report})"]
         return self
 
-    def add_python(self, name, text, runner="pytest-3"):
+    def add_python(self, name, text, runner="pytest"):
         source = self.write(f"tests/integration/test_{name}.py", HEAD + text)
         return self.add(name, f"{runner} --junitxml={{report}} {source}", source)
 

@@ -14,6 +14,7 @@ USAGE = subprocess.run([TREE / "tools/dev", "help"], capture_output=True, text=T
 def test_the_help_of_a_verb_installs_nothing(tmp_path, verb):
     for folder in ("tools", "tests/harness", "tests/spec"):
         shutil.copytree(TREE / folder, tmp_path / folder, ignore=shutil.ignore_patterns("test_*", "__pycache__"))
+    shutil.copy(TREE / ".python-version", tmp_path)
     (tmp_path / "tools/install.sh").write_text("#!/bin/sh\ntouch installed\nexit 1\n")
     done = subprocess.run([tmp_path / "tools/dev", verb, "--help"], capture_output=True, text=True, timeout=120)
     assert done.returncode == 0 and "usage: " in done.stdout and verb in done.stdout, done

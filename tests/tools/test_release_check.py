@@ -24,7 +24,7 @@ BUILDS = ["image build --arch x86-64", "image build --arch arm64"]
 class Clone:
     def __init__(self, folder, capsys):
         self.folder, self.tree, self.capsys = folder, folder / "tree", capsys
-        for name in ("tools/dev", "tools/debian.sh", "../bin/pytest-3"):
+        for name in ("tools/dev", "tools/debian.sh", "../bin/pytest"):
             self.write(name, SCRIPT).chmod(0o755)
         for name in ("appliance/io/loop.cc", "appliance/io/loop_test.cc", "docs/recipes.md", "tests/machine/conftest.py",
                      *(f"tests/machine/test_{name}.py" for name in ("boot", "a", "b", "c"))):

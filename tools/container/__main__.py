@@ -63,7 +63,7 @@ def verb_portable(options: argparse.Namespace) -> None:
             archives.append(portable.write(files, options.output, name, build.commit_time()))
         print(f"{architecture}: {archives[-1].stat().st_size / 1e6:.1f} MB, {archives[-1]}", flush=True)
     if options.try_archives:
-        raise SystemExit(subprocess.run([roots.TREE / "tests/package/try_portable.py", *archives]).returncode)
+        raise SystemExit(subprocess.run([sys.executable, roots.TREE / "tests/package/try_portable.py", *archives]).returncode)
 
 
 def verb_test(options: argparse.Namespace) -> None:
@@ -71,7 +71,7 @@ def verb_test(options: argparse.Namespace) -> None:
     if not (layout / "index.json").exists():
         options.arch = options.arch or [elf.architecture(pathlib.Path(sys.executable))]
         verb_build(options)
-    command = ["pytest-3", "-v", "-p", "no:cacheprovider", str(roots.TREE / "tests/integration/test_container.py")]
+    command = [sys.executable, "-m", "pytest", "-v", str(roots.TREE / "tests/integration/test_container.py")]
     raise SystemExit(subprocess.run(command, env={**os.environ, "PH_CONTAINER": str(layout)}).returncode)
 
 

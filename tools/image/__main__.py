@@ -64,7 +64,7 @@ def verb_test(options):
     if not options.image and not any(map(images, roots.DEBIAN)):
         subprocess.run([sys.executable, roots.TREE / "tools/image", "build"], check=True)
     tests = roots.TREE / "tests/machine"
-    command = ["pytest-3", "-v", "-p", "no:cacheprovider", "--durations=0", "-rP", str(tests)]
+    command = [sys.executable, "-m", "pytest", "-v", "--durations=0", "-rP", str(tests)]
     if options.filters:
         command += ["-k", " or ".join(options.filters)]
     environment = dict(os.environ)

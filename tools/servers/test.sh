@@ -23,7 +23,7 @@ groups=("tests/jobs"
 runs=()
 for group in "${groups[@]}"; do
   # shellcheck disable=SC2086 # a group has several patterns
-  pytest-3 -q $group >"$servers/test-${#runs[@]}.log" 2>&1 &
+  pytest -q $group >"$servers/test-${#runs[@]}.log" 2>&1 &
   runs+=($!)
 done
 failed=0
