@@ -1,5 +1,4 @@
-"""Faults at the moments at which a cluster could lose or repeat a message, or hang. appliance/service/cluster/docs/scenarios.md
-lists them."""
+"""Faults at the moments at which a cluster could lose or repeat a message, or hang."""
 import concurrent.futures
 import contextlib
 import itertools
