@@ -41,10 +41,11 @@ void take_keys_below(const YamlNode& node, InstanceData& out) {
 }
 
 /// cloud-init accepts hyphens in the options of a user.
-const YamlNode& user_option(const YamlNode& user, std::string name) {
+const YamlNode& user_option(const YamlNode& user, const char* name) {
   if (const YamlNode& value = user[name]) return value;
-  std::ranges::replace(name, '_', '-');
-  return user[name];
+  std::string with_hyphens = name;
+  std::ranges::replace(with_hyphens, '_', '-');
+  return user[with_hyphens];
 }
 
 /// Returns whether a rule of sudo or doas, or one in a list, permits each command as root.
