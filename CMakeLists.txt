@@ -269,34 +269,12 @@ endif()
 
 if(PH_TESTS)
   enable_testing()
-  # `tools/dev test` offers this number of slots per core. Tests that start processes and mostly wait for them take one slot
-  # each, so several of them run side by side.
-  set(PH_TEST_SLOTS 6)
-  # `tools/dev test --record-times` writes the seconds of each entry to this file.
-  set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS tests/times.txt)
-  file(STRINGS tests/times.txt rows REGEX "^[^#]")
-  foreach(row IN LISTS rows)
-    string(REGEX MATCH "^([^ ]+) ([0-9]+)$" row "${row}")
-    set(seconds_of_${CMAKE_MATCH_1} ${CMAKE_MATCH_2})
-  endforeach()
-  # Gives a test its slots and its place in the order. If a long test started last, the other cores would be idle until its
-  # end. So ctest starts with the highest cost, which is the recorded time in all of its slots.
-  function(ph_schedule name slots)
-    set(seconds 30)
-    if(DEFINED seconds_of_${name})
-      set(seconds ${seconds_of_${name}})
-    endif()
-    math(EXPR cost "${seconds} * ${slots}")
-    set_tests_properties(${name} PROPERTIES PROCESSORS ${slots} COST ${cost})
-  endfunction()
-  # Adds a test that needs the CPU: it takes the slots of a whole core. tools/suite reads REQUIRED_FILES and the report, and
-  # builds PH_TARGET.
+  include(tools/suite/schedule.cmake)
+  # Adds the entry of a program in C++. tools/suite reads REQUIRED_FILES and the report, and builds PH_TARGET.
   function(ph_computing_test name label timeout sources program)
-    # With the base directory of ccache, __FILE__ is relative to the folder in which the compiler ran.
-    add_test(NAME ${name} COMMAND ${program} ${ARGN} WORKING_DIRECTORY ${CMAKE_BINARY_DIR})
+    ph_add_entry(${name} $<TARGET_FILE:${program}> ${ARGN})
     set_tests_properties(${name} PROPERTIES LABELS ${label} TIMEOUT ${timeout} REQUIRED_FILES "${sources}"
       ENVIRONMENT "GTEST_OUTPUT=xml:${CMAKE_BINARY_DIR}/reports/${name}.xml;PH_TARGET=${program}")
-    ph_schedule(${name} ${PH_TEST_SLOTS})
   endfunction()
   find_package(GTest REQUIRED)
   include(GoogleTest)

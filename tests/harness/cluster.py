@@ -14,7 +14,7 @@ import subprocess
 
 from harness.namespaces import Namespaces
 from harness.node import NoStatus, Node, status_at
-from harness.waiting import wait_for_step, wait_until
+from harness.waiting import wait_until
 
 DEFAULT_PORTS = {"mqtt": 1883, "metadata": 4370, "messages": 5370, "etcd": 6370, "api": 18083}
 # With these tables, a durable session gets each message once, however slow the nodes are.
@@ -60,7 +60,7 @@ class ClusterNode(Node):
         def attempt():
             done = self.command(*arguments, "-c", self.config_path, "--json", seconds=90)
             return not TRANSIENT.search(done.stdout + done.stderr) and done
-        return wait_for_step(attempt, 90, f"a quorum for {arguments}", step=0.2)
+        return wait_until(attempt, 90, f"a quorum for {arguments}", step=0.2)
 
     def must(self, *arguments):
         done = self.verb(*arguments)
@@ -181,8 +181,8 @@ class Cluster:
             return (membership["state"] == "member" and membership["quorum"]
                     and names <= {row["name"] for row in membership["members"] if row["state"] == "active"}
                     and names <= {view["node"], *(peer["name"] for peer in view["peers"] if peer["state"] == "up")})
-        wait_for_step(lambda: all(complete(node.view()) for node in nodes), 120,
-                      lambda: "members:\n" + "\n".join(f"{node.membership()}\n{node.log()[-2000:]}" for node in nodes), step=0.25)
+        wait_until(lambda: all(complete(node.view()) for node in nodes), 120,
+                   lambda: "members:\n" + "\n".join(f"{node.membership()}\n{node.log()[-2000:]}" for node in nodes), step=0.25)
         assert len({node.membership()["cluster_id"] for node in nodes}) == 1  # once
         return self
 

@@ -9,7 +9,7 @@ import subprocess
 
 import pytest
 
-from harness.waiting import patience, wait_for_step
+from harness.waiting import patience, wait_until
 
 PROGRAM = os.environ.get("PH_OTELCOL")
 needs_collector = pytest.mark.skipif(not PROGRAM, reason="PH_OTELCOL does not name an OpenTelemetry Collector")
@@ -89,7 +89,7 @@ class Collector:
             with socket.socket() as probe:
                 return probe.connect_ex(("127.0.0.1", port)) == 0
 
-        wait_for_step(lambda: listens(self.port) and listens(self.grpc_port), 60, self.log.read_text, step=0.1)
+        wait_until(lambda: listens(self.port) and listens(self.grpc_port), 60, self.log.read_text, step=0.1)
         return self
 
     def stop(self):

@@ -11,7 +11,7 @@ import subprocess
 import sys
 
 from harness import namespaces
-from harness.waiting import patience, wait_for_step
+from harness.waiting import patience, wait_until
 
 TREE = pathlib.Path(__file__).resolve().parents[2]
 SECONDS = 60
@@ -132,7 +132,7 @@ class Container:
             assert self.process.poll() is None, self.log()
             return text in self.log()
 
-        wait_for_step(found, SECONDS, lambda: f"{text} in the log of {self.name}:\n{self.log()[-3000:]}")
+        wait_until(found, SECONDS, lambda: f"{text} in the log of {self.name}:\n{self.log()[-3000:]}")
         return self
 
     def run(self, *arguments, given=b"", user=USER):

@@ -20,7 +20,7 @@ from harness.loki import Loki as LokiModel
 from harness.opensearch import OpenSearch
 from harness.output_servers import Rsyslog
 from harness.recipes import Recipe
-from harness.waiting import patience, wait_for_step
+from harness.waiting import patience, wait_until
 
 MIB = 1024 * 1024
 
@@ -214,7 +214,7 @@ class Subscriber:
     def connect(self):
         """The overload protection may refuse a client, which then tries again."""
         if not self.file.exists():
-            wait_for_step(lambda: subprocess.run([*self.command, "-E"]).returncode == 0, 60, "the subscription", step=0.5)
+            wait_until(lambda: subprocess.run([*self.command, "-E"]).returncode == 0, 60, "the subscription", step=0.5)
         with open(self.file, "ab") as file:
             self.process = subprocess.Popen(self.command, stdout=file)
 

@@ -15,7 +15,7 @@ from harness import client, journald, lsd_daemon, wire
 from harness.appending import append, text_of
 from harness.job_events import seconds_of
 from harness.job_pages import PageNode, block
-from harness.waiting import patience, wait_for_step
+from harness.waiting import patience, wait_until
 
 HERE = pathlib.Path(__file__).resolve().parent
 LSD_CONNECTIONS = 4  # their requests can overtake each other
@@ -324,7 +324,7 @@ class Mqtt(Source):
             assert reason in (0, self.SERVER_BUSY), reason  # the overload protection is on, and a device tries again
             return reason == 0
 
-        wait_for_step(admitted, 60, "the broker admits the publisher", step=0.5)
+        wait_until(admitted, 60, "the broker admits the publisher", step=0.5)
 
     def send(self, events):
         step = 1 if any(event.oversized for event in events) else self.WINDOW

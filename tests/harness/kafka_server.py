@@ -10,7 +10,7 @@ import subprocess
 import uuid
 
 from harness import servers
-from harness.waiting import patience, wait_for_step
+from harness.waiting import patience, wait_until
 
 METADATA, CREATE_TOPICS, DELETE_TOPICS, CREATE_ACLS, DELETE_ACLS, ALTER_CONFIGS = 3, 19, 20, 30, 31, 44
 TOPIC, LITERAL, ALL, WRITE, DENY, ALLOW = 2, 3, 2, 4, 2, 3  # a resource, a kind of name, two operations, two permissions
@@ -62,7 +62,7 @@ class Broker:
             assert self.process.poll() is None, self.log.read_text()[-5000:]
             return "Kafka Server started" in self.log.read_text()
 
-        wait_for_step(started, 120, lambda: self.log.read_text()[-5000:], step=0.2)
+        wait_until(started, 120, lambda: self.log.read_text()[-5000:], step=0.2)
 
     def start(self):
         self.launch()
@@ -163,7 +163,7 @@ class Server:
         configs = (string(key) + string(str(value)) for key, value in (settings or {}).items())
         self.change(CREATE_TOPICS, 2, string(topic) + struct.pack(">ih", -1, -1) + array(places) + array(configs),
                     struct.pack(">i?", TIMEOUT_MS, False), named=True)
-        wait_for_step(lambda: topic in self.leaders(), 60, f"the topic {topic}")
+        wait_until(lambda: topic in self.leaders(), 60, f"the topic {topic}")
 
     def delete(self, topic):
         self.change(DELETE_TOPICS, 1, string(topic), struct.pack(">i", TIMEOUT_MS), named=True)
@@ -194,7 +194,7 @@ class Server:
         self.change(DELETE_ACLS, 1, struct.pack(">bhbhhbb", ANY, -1, ANY, -1, -1, ANY, ANY))
         for topic in self.leaders():
             self.delete(topic)
-        wait_for_step(lambda: not self.leaders(), 60, self.leaders)
+        wait_until(lambda: not self.leaders(), 60, self.leaders)
 
     def leaders(self):
         """Returns for each topic the leader of each partition, or -1. It creates no topic."""

@@ -12,7 +12,7 @@ import pytest
 
 from harness.faketime import shifted_clock
 from harness.unit_runner import UnitRunner
-from harness.waiting import patience, wait_for_step
+from harness.waiting import patience, wait_until
 
 TREE = pathlib.Path(__file__).resolve().parents[2]
 SECONDS = 120
@@ -114,7 +114,7 @@ class Machine:
     def serve(self, command, port):
         """Starts a server, and waits until it listens."""
         self.start(command)
-        wait_for_step(lambda: self.run(f"ss -Hltn sport = :{port}"), 60, (self.folder / "servers.log").read_text, step=0.2)
+        wait_until(lambda: self.run(f"ss -Hltn sport = :{port}"), 60, (self.folder / "servers.log").read_text, step=0.2)
 
     def write(self, path, text):
         """A relative path is in the home directory."""

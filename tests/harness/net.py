@@ -1,5 +1,6 @@
 """Several nodes on loopback, in the topology of a test. Names of routes: `all` takes every category."""
 import json
+from random import Random
 
 from harness import writers
 from harness.node import Node, Ports
@@ -12,7 +13,7 @@ QUICK_AGENT = {"rotate_age": "1s", "delete_grace": "1s", "rescan_interval": "1s"
 class Net:
     def __init__(self, program, folder, random):
         self.program, self.folder, self.random = program, folder, random
-        self.ports = Ports(random)
+        self.ports = Ports(Random())  # the number of its draws depends on other processes, and must not shift those of the test
         self.nodes = []
 
     def node(self, name, *, agent=None, receiver=None, upstreams=None, routes=None, listener=False, user=None, **tables):

@@ -13,7 +13,7 @@ import stat
 import subprocess
 
 from harness.toml_text import document
-from harness.waiting import patience, wait_for_step, wait_until
+from harness.waiting import patience, wait_until
 
 READY = "posthouse_ready"
 MIB = 1024 * 1024
@@ -197,7 +197,7 @@ class Node:
                                      + self.log()[-3000:])
             return READY in self.log()
 
-        wait_for_step(ready, seconds, lambda: f"{self.name} is not ready:\n" + self.log()[-3000:])
+        wait_until(ready, seconds, lambda: f"{self.name} is not ready:\n" + self.log()[-3000:])
         return self
 
     def running(self):
@@ -207,7 +207,7 @@ class Node:
         """An orderly stop, which must take at most STOP_SECONDS and exit 0."""
         self.note_rss()
         self.process.send_signal(signal.SIGTERM)
-        wait_for_step(lambda: self.process.poll() is not None, STOP_SECONDS, lambda: f"{self.name} stops:\n" + self.log()[-3000:])
+        wait_until(lambda: self.process.poll() is not None, STOP_SECONDS, lambda: f"{self.name} stops:\n" + self.log()[-3000:])
         code, self.process = self.process.returncode, None
         assert code == 0, f"{self.name} ended with {code}:\n" + self.log()[-3000:]
 

@@ -8,7 +8,7 @@ import urllib.parse
 import urllib.request
 
 from harness import servers
-from harness.waiting import patience, wait_for_step
+from harness.waiting import patience, wait_until
 
 # The package starts two more JVMs to compute its options, and asks for 1 GB.
 JAVA_OPTIONS = ["-Xms256m", "-Xmx768m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Dfile.encoding=UTF-8",
@@ -60,7 +60,7 @@ class OpenSearch:
             except OSError:
                 return False
 
-        wait_for_step(answers, 180, lambda: self.log.read_text()[-4000:], step=0.5)
+        wait_until(answers, 180, lambda: self.log.read_text()[-4000:], step=0.5)
         return self
 
     def start(self):

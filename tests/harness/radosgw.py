@@ -2,7 +2,7 @@
 import subprocess
 import uuid
 
-from harness.waiting import patience, wait_for_step
+from harness.waiting import patience, wait_until
 
 # Without an address for each network, a daemon would listen on all interfaces.
 CONFIGURATION = """\
@@ -87,7 +87,7 @@ class Radosgw:
         if not self.cluster:
             self.start_cluster()
         self.process = self.spawn("radosgw", "-f")
-        wait_for_step(self.bucket.create, 120, (self.folder / "log").read_text, step=0.2)
+        wait_until(self.bucket.create, 120, (self.folder / "log").read_text, step=0.2)
 
     def end(self):
         if self.process:

@@ -6,7 +6,7 @@ import json
 import subprocess
 
 from harness.machines import TREE
-from harness.waiting import wait_for_step
+from harness.waiting import wait_until
 
 ANNA, BERT, CLEO = (f"ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAI{letter}ABAgMEBQYHCAkKCwwNDg8QERITFBUWFxgZGhscHR4f {name}"
                     for letter, name in zip("ABC", ("anna", "bert", "cleo")))
@@ -48,7 +48,7 @@ class Appliance:
             site.processes.append(subprocess.Popen(self.machine.command("umask 027; " + helper), env=site.environment,
                                                    stdin=subprocess.DEVNULL, stdout=log, stderr=log))
         share = "chgrp posthouse-admin /run/posthouse-helper.sock; chmod 660 /run/posthouse-helper.sock"
-        wait_for_step(lambda: self.machine.attempt(share).returncode == 0, 30, (self.machine.folder / "helper.log").read_text)
+        wait_until(lambda: self.machine.attempt(share).returncode == 0, 30, (self.machine.folder / "helper.log").read_text)
 
     def supply(self, files):
         for name, text in files.items():

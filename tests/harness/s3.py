@@ -14,7 +14,7 @@ from harness import servers
 from harness.appending import append, text_of, wait_total
 from harness.radosgw import Radosgw
 from harness.s3_model import Model
-from harness.waiting import patience, wait_for_step
+from harness.waiting import patience, wait_until
 
 TOOLS = servers.path("conda/bin") if servers.REAL else None
 NAME, KEY_ID = "events", "tester"
@@ -52,7 +52,7 @@ class Minio:
         with open(self.folder / "log", "ab") as log:
             self.process = subprocess.Popen([f"{self.tools}/minio", "server", "--quiet", "--address", address,
                                              self.folder / "data"], env=environment, stdout=log, stderr=log)
-        wait_for_step(self.bucket.create, 60, (self.folder / "log").read_text, step=0.2)
+        wait_until(self.bucket.create, 60, (self.folder / "log").read_text, step=0.2)
 
     def end(self):
         if self.process:

@@ -9,10 +9,6 @@ STEP = 0.02
 LEAST = 10  # no wait for a condition fails before
 
 
-class MissedDeadline(AssertionError):
-    """The failure of wait_for_step() and check_deadline(). `tools/dev test` gives the test one second run."""
-
-
 def patience(seconds):
     """So long on this machine as it is now."""
     return seconds * max(1.0, os.getloadavg()[0] / (os.cpu_count() or 1))
@@ -24,8 +20,7 @@ def cpu_seconds():
 
 
 def wait_until(condition, seconds=20, what=None, step=STEP, failure=AssertionError):
-    """The first true value of condition(), asked again and again; fails with `what` (text or a function that makes it).
-    The failure counts as a comparison of data, because a lost message also shows as a wait that never ends."""
+    """The first true value of condition(), asked again and again; fails with `what` (text or a function that makes it)."""
     begun = time.monotonic()
     while True:
         late = time.monotonic() - begun > patience(max(seconds, LEAST))
@@ -71,16 +66,10 @@ def eventually(block=None, *, seconds=20, step=STEP):
     return result
 
 
-def wait_for_step(condition, seconds=20, what=None, step=STEP):
-    """Like wait_until(), for a step that a busy machine can delay, such as the start of a process. Never use it for a
-    condition on messages, events or stored records."""
-    return wait_until(condition, seconds, what, step, MissedDeadline)
-
-
 def check_deadline(begun, seconds, what="the step"):
     """Fails if more than `seconds` have passed since the monotonic time `begun`. Compare the data separately."""
     if (took := time.monotonic() - begun) >= patience(seconds):
-        raise MissedDeadline(f"{took:.1f} s instead of {patience(seconds):.1f} s: {what}")
+        raise AssertionError(f"{took:.1f} s instead of {patience(seconds):.1f} s: {what}")
 
 
 def holds_for(condition, seconds, what=None):

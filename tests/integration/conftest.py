@@ -1,6 +1,4 @@
-import os
 import pathlib
-import random
 import shutil
 import tempfile
 
@@ -17,10 +15,11 @@ from harness.managed import Fleet
 from harness.net import Net
 from harness.node import binary
 from harness.s3_fixtures import bucket, each_bucket, fake_s3  # noqa: F401
+from harness.seeds import SEED, seeded
 
 
 def pytest_report_header():
-    return f"posthouse: {binary() or 'not built'}; {'full' if FULL else 'short'} forms"
+    return f"posthouse: {binary() or 'not built'}; {'full' if FULL else 'short'} forms; PH_SEED={SEED}"
 
 
 @pytest.fixture
@@ -37,11 +36,9 @@ def program():
 
 
 @pytest.fixture
-def rng():
-    """Randomness of one test; PH_SEED repeats a run."""
-    seed = int(os.environ.get("PH_SEED") or random.SystemRandom().randrange(1 << 32))
-    print(f"PH_SEED={seed}")
-    return random.Random(seed)
+def rng(request):
+    """The random choices of one test."""
+    return seeded(request.node.name)
 
 
 @pytest.fixture

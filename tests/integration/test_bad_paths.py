@@ -4,8 +4,6 @@ A cell mostly waits, so all selected cells run side by side, each on a thread an
 import concurrent.futures
 import contextlib
 import itertools
-import os
-import random
 import socket
 import threading
 import time
@@ -17,6 +15,7 @@ from harness.bad_paths import FIRST, SECOND, SERVERS, Path, portal
 from harness.forms import FULL, cases
 from harness.net import Net
 from harness.node import binary
+from harness.seeds import seeded
 from harness.waiting import wait_until
 
 pytestmark = pytest.mark.skipif(not namespaces.available(), reason="needs root")
@@ -171,8 +170,8 @@ SHORT = [*itertools.product(("link", "mqtt", "http", "syslog", "lsd"),
          *itertools.product(("link_tls", "http"), ("captive_portal", "nat_forgets")), ("kafka", "first_address_closes")]
 
 
-def run_cell(protocol, kind, folder, seed):
-    net = Net(binary(), folder, random.Random(f"{seed} {protocol} {kind}"))
+def run_cell(protocol, kind, folder):
+    net = Net(binary(), folder, seeded(f"{protocol} {kind}"))
     with contextlib.ExitStack() as cleanup:
         with STARTS:
             path = Path(net, protocol, cleanup)
@@ -185,7 +184,7 @@ def run_cell(protocol, kind, folder, seed):
             assert path.edge.total("dead_lettered") == path.edge.total("dropped") == 0  # once
             return time.monotonic() - begun
         except AssertionError as error:
-            error.add_note(f"PH_SEED={seed}\n{path.edge.log()[-2500:]}")
+            error.add_note(path.edge.log()[-2500:])
             raise
 
 
@@ -193,9 +192,8 @@ def run_cell(protocol, kind, folder, seed):
 def cells(request, tmp_path_factory):
     selected = [(item.callspec.params["protocol"], item.callspec.params["kind"]) for item in request.session.items
                 if item.module is request.module]
-    seed = os.environ.get("PH_SEED") or random.randrange(1 << 32)
     with concurrent.futures.ThreadPoolExecutor(len(selected)) as pool:
-        yield {cell: pool.submit(run_cell, *cell, tmp_path_factory.mktemp("cell"), seed)
+        yield {cell: pool.submit(run_cell, *cell, tmp_path_factory.mktemp("cell"))
                for cell in selected if FULL or cell in SHORT}
 
 

@@ -7,7 +7,6 @@ import tomllib
 
 import pytest
 from harness import previous
-from harness.waiting import MissedDeadline
 
 TREE = pathlib.Path(__file__).resolve().parents[2]
 INTERFACE = TREE / "tests/interface"
@@ -23,8 +22,6 @@ def tool(*arguments, folder=INTERFACE):
 def current(program):
     if program not in LISTINGS:
         LISTINGS[program] = tool("list", program, TREE)
-    if LISTINGS[program].returncode == 3:
-        raise MissedDeadline(LISTINGS[program].stderr)
     assert LISTINGS[program].returncode == 0, LISTINGS[program].stderr
     return LISTINGS[program].stdout
 

@@ -3,8 +3,6 @@
   list PROGRAM SOURCES            prints the listing
   verify PROGRAM SOURCES LISTING  fails unless LISTING is the listing of the program
   compare LISTING                 fails if an entry of the previous release is missing or changed in LISTING
-
-Exit code 3: a node has missed a deadline, so there is no listing.
 """
 import concurrent.futures
 import difflib
@@ -25,7 +23,6 @@ import fleet_scenario  # noqa: E402
 import inputs_scenario  # noqa: E402
 import listing  # noqa: E402
 from probe import Probe  # noqa: E402
-from harness.waiting import MissedDeadline  # noqa: E402
 
 SCENARIOS = (files_scenario, events_scenario, cluster_scenario, inputs_scenario, bucket_scenario, fleet_scenario)
 
@@ -63,8 +60,4 @@ def main(action="", *arguments):
     return 1 if faults else 0
 
 
-try:
-    sys.exit(main(*sys.argv[1:]))
-except MissedDeadline as missed:
-    print(missed, file=sys.stderr)
-    sys.exit(3)
+sys.exit(main(*sys.argv[1:]))

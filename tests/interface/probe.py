@@ -12,7 +12,7 @@ from listing import Listing
 from harness.net import Net
 from harness.node import Ports, UnixConnection
 from harness.unit_runner import UnitRunner
-from harness.waiting import MissedDeadline, patience, wait_until
+from harness.waiting import patience, wait_until
 
 SECONDS = 60
 # A busy machine can cause these results in a cluster. They are not the result of a case.
@@ -67,7 +67,7 @@ class Probe:
         done = wait_until(attempt, SECONDS, lambda: f"a result of {runs[-1]}", step=0.2)
         # After a timeout the verb may have taken effect, so the refusal of its repetition is no result of the case either.
         if done.returncode and (len(runs) > 1 and TRANSIENT.search(runs[-2].stdout + runs[-2].stderr) or TIMEOUT in done.stderr):
-            raise MissedDeadline(f"a node was too slow: {runs[-2:]}")
+            raise AssertionError(f"a node was too slow: {runs[-2:]}")
         prefix, document = f"run {verb}" + (case and f" ({case})"), None
         self.listing.add(f"{prefix}: exit", done.returncode)
         for line in done.stdout.splitlines() if as_json else []:

@@ -6,7 +6,6 @@ import collections
 import json
 import os
 import pathlib
-import random
 import subprocess
 import tempfile
 import time
@@ -15,6 +14,7 @@ import unittest
 from harness import writers
 from harness.foreign_broker import WAIT, Mosquitto
 from harness.net import QUICK_AGENT, Net
+from harness.seeds import seeded
 from harness.waiting import patience, wait_until
 
 
@@ -49,7 +49,7 @@ class ForeignBroker(unittest.TestCase):
         folder = tempfile.TemporaryDirectory(prefix="posthouse-foreign-")
         self.addCleanup(folder.cleanup)
         self.folder = pathlib.Path(folder.name)
-        self.rng = random.Random()
+        self.rng = seeded(self.id())
         self.net = Net(pathlib.Path(os.environ["POSTHOUSE"]), self.folder, self.rng)
         self.addCleanup(self.net.end)
         self.mosquitto = Mosquitto(self.folder, self.net.ports.take())

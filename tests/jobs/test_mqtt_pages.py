@@ -17,7 +17,7 @@ from harness.net import Net
 from harness.node import binary
 from harness.pki import Pki
 from harness.recipes import Recipe
-from harness.waiting import patience, wait_for_step, wait_until
+from harness.waiting import patience, wait_until
 
 MODULES = pathlib.Path(os.environ.get("MQTT_JS", pathlib.Path(__file__).resolve().parents[2] / "build/interop")) / "node_modules"
 NOT_AUTHORIZED, SERVER_BUSY = 0x87, 0x89
@@ -62,7 +62,7 @@ class Page:
             assert reason in (0, SERVER_BUSY), reason  # the overload protection is on
             return reason == 0 and made
 
-        return wait_for_step(admitted, 60, f"the broker admits {name}", step=0.5)
+        return wait_until(admitted, 60, f"the broker admits {name}", step=0.5)
 
 
 @pytest.fixture

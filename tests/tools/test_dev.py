@@ -1,5 +1,6 @@
 """The judgement of `tools/dev test` and the selection of `tools/dev check`, in a small tree with real ctest, pytest and
 GoogleTest."""
+import json
 import pathlib
 import shutil
 import subprocess
@@ -14,28 +15,28 @@ skip = [{ reason = "listed", when = "always" }, { reason = "other system", when 
 affects = { "*.md" = [], "appliance/low/*" = ["chosen"] }
 """
 HEAD = """
-import pathlib, pytest, unittest
-from harness import waiting
-waiting.patience = lambda seconds: 0
+import os, pathlib, pytest, random, unittest
 
 def first_run():
     with pathlib.Path(__file__).with_suffix(".runs").open("a") as runs:
         return runs.write("x") and runs.tell() == 1
 """
 PASSES = "def test_ok(): assert True\n"
-LATE_ONCE = "def test_late():\n    first = first_run()\n    waiting.wait_for_step(lambda: not first)\n"
+RUNS = "pathlib.Path(__file__).with_suffix('.runs')"
 
 
 class Tree:
     def __init__(self, root):
         self.root = root
-        self.lines = ["cmake_minimum_required(VERSION 3.25)", "project(tree LANGUAGES NONE)", "enable_testing()"]
+        self.lines = ["cmake_minimum_required(VERSION 3.25)", "project(tree LANGUAGES NONE)", "enable_testing()",
+                      "include(tools/suite/schedule.cmake)"]
         shutil.copytree(TREE / "tools/suite", root / "tools/suite")
         for name in ("tools/dev", "tools/environment.sh", "tools/requirements.txt", ".python-version", "CMakePresets.json",
-                     ".gitignore", "tests/conftest.py", "tests/pytest.ini", "tests/harness/waiting.py"):
+                     ".gitignore", "tests/conftest.py", "tests/pytest.ini", "tests/harness/seeds.py"):
             shutil.copymode(TREE / name, self.write(name, (TREE / name).read_text()))
         shutil.copy("/bin/true", root / "tools/install.sh")
         self.write("tests/suite.toml", RULES)
+        self.write("tests/times.txt", "")
 
     def write(self, name, text):
         path = self.root / name
@@ -45,7 +46,7 @@ class Tree:
 
     def add(self, name, command, source):
         report = f"${{CMAKE_BINARY_DIR}}/reports/{name}.xml"
-        self.lines += [f"add_test(NAME {name} COMMAND {command.format(report=report)})",
+        self.lines += [f"ph_add_entry({name} {command.format(report=report)})",
                        f"set_tests_properties({name} PROPERTIES REQUIRED_FILES {source} ENVIRONMENT GTEST_OUTPUT=xml:{report})"]
         return self
 
@@ -84,29 +85,29 @@ def tree(tmp_path):
     return Tree(tmp_path)
 
 
-def test_a_missed_deadline_has_one_second_run_without_the_other_tests(tree):
-    tree.add_python("a", LATE_ONCE + "def test_other(): first_run()\n")
-    assert tree.test() == (0, [
-        "passed only in its second run, and the cause is a fault to repair: integration/test_a.py::test_late",
-        "2 passed, 0 failed, 0 skipped"])
-    assert tree.runs("a") == 3
+def test_no_test_is_retried(tree):
+    code, closing = tree.add_python("a", "def test_x(): assert not first_run()").test()
+    assert (code, closing[0], tree.runs("a")) == (1, "failed: a integration/test_a.py::test_x", 1)
 
 
-def test_only_a_missed_deadline_has_a_second_run(tree):
-    cases = {
-        "comparison": "def test_x(): assert not first_run()",
-        "wait_for_data": "def test_x():\n    first = first_run()\n    waiting.wait_until(lambda: not first)",
-        "beside_a_comparison": LATE_ONCE + "def test_x(): assert 1 == 2",
-        "after_a_comparison": "def test_x():\n    try: assert not first_run()\n    finally: waiting.wait_for_step(bool)",
-        "before_a_comparison": "@pytest.fixture(autouse=True)\ndef check():\n    yield\n    assert 1 == 2\n" + LATE_ONCE,
-        "subtest": "class Test(unittest.TestCase):\n    def test_x(self):\n        with self.subTest(): assert not first_run()",
-        "always_late": "def test_x():\n    first_run()\n    waiting.wait_for_step(bool)",
-    }
-    for name, text in cases.items():
-        tree.add_python(name, text)
-    code, closing = tree.test()
-    assert code == 1 and [line.split()[:2] for line in closing[:-1]] == [["failed:", name] for name in cases]
-    assert {name: tree.runs(name) for name in cases} == {**dict.fromkeys(cases, 1), "always_late": 2}
+def test_each_run_has_the_same_random_choices_and_each_round_of_a_soak_has_new_ones(tree, monkeypatch):
+    monkeypatch.delenv("PH_SEED", raising=False)
+    tree.add_python("a", f"def test_x(): print(random.random(), file={RUNS}.open('a'))")
+    assert [tree.test()[0], tree.test()[0], tree.test("--soak", "2")[0]] == [0, 0, 0]
+    draws = (tree.root / "tests/integration/test_a.runs").read_text().split()
+    assert len(draws) == 4 and draws[0] == draws[1] and len(set(draws)) == 3
+
+
+def test_a_soak_counts_the_failures_of_each_test(tree, monkeypatch, capsys):
+    monkeypatch.setenv("PH_SEED", "7")
+    tree.add_python("a", PASSES + "def test_once(): assert not first_run()\ndef test_always(): assert os.environ['PH_SEED'] != '7'")
+    tree.add("crash", "false", tree.write("tests/crash.cc", "")).add("unit", "false", tree.write("tests/unit.cc", ""))
+    tree.lines.append("set_tests_properties(unit PROPERTIES LABELS unit)")
+    assert tree.test("--soak", "2")[0] == 1
+    assert capsys.readouterr().out.strip().splitlines()[-5:] == [
+        "2 entries, 2 rounds", "failed in 2 of 2 rounds, with PH_SEED=7 or 7: crash",
+        "failed in 2 of 2 rounds, with PH_SEED=7 or 7: integration/test_a.py::test_always",
+        "failed in 1 of 2 rounds, with PH_SEED=7: integration/test_a.py::test_once", "3 failed"]
 
 
 def test_the_end_of_the_output_has_the_cause_of_a_failure(tree, capsys):
@@ -128,17 +129,12 @@ def test_a_check_repeats_only_the_new_and_changed_tests(tree):
     assert [runs.count(name) for name in "sabn"] == [1, 11, 11, 11] and tree.runs("b") == 1
 
 
-def test_one_failed_repetition_fails_the_check_even_if_it_is_a_missed_deadline(tree):
+def test_one_failed_round_fails_the_check(tree, monkeypatch):
+    monkeypatch.setenv("PH_SEED", "7")
     tree.commit_all()
-    tree.add_python("a", "def test_x():\n    first_run()\n"
-                         "    waiting.wait_for_step(lambda: pathlib.Path(__file__).with_suffix('.runs').stat().st_size != 3)")
+    tree.add_python("a", f"def test_x():\n    first_run()\n    assert {RUNS}.stat().st_size != 3")
     code, closing = tree.test("--changed-since", "HEAD", "--repeat-changed")
-    assert (code, closing[0], tree.runs("a")) == (1, "failed in repetition 2 of 10: a integration/test_a.py::test_x", 3)
-
-
-def test_no_test_has_a_second_run_with_a_sanitizer(tree):
-    assert tree.add_python("a", LATE_ONCE).test("--preset", "asan")[0] == 1
-    assert tree.runs("a") == 1
+    assert (code, closing[0], tree.runs("a")) == (1, "failed in round 2 of 10, with PH_SEED=7: integration/test_a.py::test_x", 3)
 
 
 def test_only_selected_programs_are_built_and_all_in_one_build(tree):
@@ -152,24 +148,44 @@ def test_only_selected_programs_are_built_and_all_in_one_build(tree):
     assert tree.test()[0] == 1, "the program of the last build must not hide an error of this one"
 
 
-def test_tests_with_processes_run_while_the_programs_of_unit_tests_compile(tree):
-    """Each side waits for the other, so the run fails if one of them begins only after the end of the other."""
-    meet = tree.write("meet.sh", 'touch $1; for _ in $(seq 1200); do [ ! -e $2 ] || exit 0; sleep 0.1; done; exit 1')
-    tree.add("unit", "test -e compiling", tree.write("tests/unit.cc", ""))
-    tree.add("integration", f"sh {meet} running compiling", tree.write("tests/integration.cc", ""))
-    tree.lines += [f"add_custom_target(unit_program sh {meet} compiling running)",
+def test_no_test_starts_before_all_programs_are_built(tree):
+    tree.add("unit", "true", tree.write("tests/unit.cc", ""))
+    tree.add("integration", "test -e built", tree.write("tests/integration.cc", ""))
+    tree.lines += ["add_custom_target(unit_program sleep 1 COMMAND touch built)",
                    "set_tests_properties(unit PROPERTIES LABELS unit ENVIRONMENT PH_TARGET=unit_program)"]
     assert tree.test()[0] == 0
 
 
 def test_recorded_times_replace_only_those_of_the_entries_that_passed(tree):
-    times = tree.write("tests/times.txt", "# head\nfails 7000\ngone 8000\nleft_out 9000\npasses 6000\n")
+    before = "# head\nfails 7000.0 1.0\ngone 8000.0 1.0\nleft_out 9000.0 1.0\npasses 6000.0 1.0\n"
+    times = tree.write("tests/times.txt", before)
     for name, command in {"passes": "true", "new": "true", "fails": "false", "left_out": "true"}.items():
         tree.add(name, command, tree.write(f"tests/{name}.cc", ""))
+    assert tree.test("passes|new|fails")[0] == 1 and times.read_text() == before
     assert tree.test("--record-times", "passes|new|fails")[0] == 1
-    seconds = dict(line.split() for line in times.read_text().splitlines())
+    seconds = dict(line.split()[:2] for line in times.read_text().splitlines())
     assert list(seconds) == ["#", "fails", "left_out", "new", "passes"]
-    assert (seconds["fails"], seconds["left_out"]) == ("7000", "9000") and seconds["passes"] != "6000"
+    assert (seconds["fails"], seconds["left_out"]) == ("7000.0", "9000.0") and seconds["passes"] != "6000.0"
+
+
+def test_the_cpu_time_of_an_entry_includes_its_orphans(tree):
+    compute = "import time\nwhile time.process_time() < 0.5: pass"
+    script = tree.write("orphan.sh", f"orphan=$(python3 -c '{compute}' >/dev/null & echo $!)\n"
+                                     "for _ in $(seq 1200); do kill -0 $orphan || exit 0; sleep 0.1; done; exit 1")
+    assert tree.add("a", f"sh {script}", script).test()[0] == 0
+    name, _, cpu = (tree.root / "build/dev/reports/times.txt").read_text().splitlines()[-1].split()
+    assert name == "a" and float(cpu) >= 0.5
+
+
+@pytest.mark.parametrize("sanitizer, expected", [("", [8, 60, 100, 30]), ("address", [100] * 4)])
+def test_the_slots_of_an_entry_follow_from_its_share_of_a_core(tree, sanitizer, expected):
+    tree.write("tests/times.txt", "waits 200.0 0.9\nhalf 10.0 5.0\ntwo_cores 0.5 1.0\n")
+    tree.lines.append(f'set(PH_SANITIZE "{sanitizer}")')
+    for name in ("waits", "half", "two_cores", "new"):
+        tree.add(name, "true", tree.write(f"tests/{name}.cc", ""))
+    assert tree.test()[0] == 0
+    shown = json.loads(subprocess.check_output(["ctest", "--show-only=json-v1"], cwd=tree.root / "build/dev"))
+    assert [one["value"] for test in shown["tests"] for one in test["properties"] if one["name"] == "PROCESSORS"] == expected
 
 
 def test_the_sanitizers_of_a_check_run_the_tests_of_the_changed_rooms_only(tree):

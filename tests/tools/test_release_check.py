@@ -111,9 +111,9 @@ def test_each_change_of_a_source_repeats_each_step(clone, change):
 
 
 @pytest.mark.parametrize("path, steps", [
-    ("docs/recipes.md", "analyzer releases release package debian-12 debian-13 races long servers s3"),
+    ("docs/recipes.md", "analyzer releases release package debian-12 debian-13 races long soak servers s3"),
     ("appliance/io/loop_test.cc", "analyzer gcc sanitizers debian-12 debian-13"),
-    ("tests/integration/test_portable.py", "analyzer releases debian-12 debian-13 long portable"),
+    ("tests/integration/test_portable.py", "analyzer releases debian-12 debian-13 long soak portable"),
     ("tests/machine/test_boot.py", "analyzer debian-12 debian-13 image-x86-64 image-arm64")])
 def test_a_change_selects_the_steps_that_read_its_file(clone, path, steps):
     assert clone.run("--changed-since", "HEAD") == [] and "affects no step" in clone.printed

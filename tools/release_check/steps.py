@@ -95,6 +95,8 @@ STEPS = (
     Step("fuzz", "each target with libFuzzer, for 10 s", ("tools/dev fuzz 10",), ignores=WITHOUT_PROCESSES + UNIT_TESTS),
     Step("long", "the long forms of the tests", ("tools/dev test --full --label 'integration|jobs|spec|interop'",),
          ignores=UNIT_TESTS + MACHINE_TESTS),
+    Step("soak", "the tests with processes five times, under load and with new seeds; counts the failures of each test",
+         ("tools/dev test --soak 5",), ignores=UNIT_TESTS + MACHINE_TESTS),
     Step("servers", "the jobs and the outputs with real servers and the program of the portable archive; needs micromamba",
          ("tools/dev servers test",), ignores=ALL_TESTS, suites=(DEBIAN_13,),
          reads=("tests/jobs/*", *(f"tests/integration/test_{name}*" for name in REAL_SERVER_TESTS))),

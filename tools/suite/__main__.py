@@ -1,27 +1,26 @@
 """Builds and runs tests for `tools/dev test` and `tools/dev check`, and judges the run by its reports.
 
 The run fails if a test fails, if a test skips for a reason that tests/suite.toml does not permit, or if a test file
-has not run. If all failures of an entry are missed deadlines (tests/harness/waiting.py), these tests run once more,
-alone. With a sanitizer, no test runs again. After a run without a fault, --repeat-changed tries to make the new and
-changed tests fail (repeats.py).
+has not run. No test is retried. After a run without a fault, --repeat-changed tries to make the new and changed tests
+fail. --soak tries that with all selected tests (repeats.py).
 """
 import argparse
 import collections
-import math
 import os
 import pathlib
 import re
+import shutil
 import sys
 
 import affected
 import repeats
 import reports
-from entries import SLOTS_PER_JOB, Build, Entry
+from entries import Build, Entry
 from reports import Outcome, Result
 from rules import PATH, Rules, files_of, is_test_file
 
 TREE = pathlib.Path(__file__).resolve().parents[2]
-TIMES = "tests/times.txt"  # CMakeLists.txt orders the entries by them
+TIMES = "tests/times.txt"  # schedule.cmake reads them
 
 
 def parse_arguments() -> argparse.Namespace:
@@ -36,18 +35,22 @@ def parse_arguments() -> argparse.Namespace:
     parser.add_argument("--changed-since", metavar="COMMIT")
     parser.add_argument("--touched-rooms", action="store_true", help="with --changed-since: only the tests of the changed rooms")
     parser.add_argument("--repeat-changed", action="store_true", help="with --changed-since: repeat new and changed tests")
+    parser.add_argument("--soak", type=int, metavar="ROUNDS", help="repeat the tests with processes under load")
     parser.add_argument("--record-times", action="store_true")
     asked = parser.parse_intermixed_args()
     if asked.changed_since == "":
         asked.changed_since = affected.default_base(TREE)
     if asked.repeat_changed and asked.changed_since is None:
         parser.error("--repeat-changed needs --changed-since")
+    if asked.soak is not None and asked.soak < 1:
+        parser.error("--soak needs at least one round")
     return asked
 
 
 def select(entries: list[Entry], rules: Rules, asked: argparse.Namespace) -> list[Entry]:
     entries = [entry for entry in entries
                if any(map(rules.is_release_only, entry.sources)) == asked.release_only
+               and not (asked.soak and entry.is_deterministic())
                and (not asked.filters or any(re.search(one, entry.name) for one in asked.filters))
                and (not asked.label or any(re.search(asked.label, one) for one in entry.labels))]
     if not entries:
@@ -63,23 +66,8 @@ def select(entries: list[Entry], rules: Rules, asked: argparse.Namespace) -> lis
 class Run:
     def __init__(self, build: Build, entries: list[Entry], jobs: int) -> None:
         self.build, self.entries = build, entries
-        self.passed = build.run(entries, SLOTS_PER_JOB * jobs)
+        self.passed = build.run(entries, jobs)
         self.outcomes = {entry: reports.read(build.report_of(entry)) for entry in entries}
-        self.late: list[str] = []  # tests that have passed only in their second run
-
-    def repeat_missed_deadlines(self) -> None:
-        for entry in self.entries:
-            failures = [one for one in self.outcomes[entry] if one.result in (Result.FAILED, Result.MISSED_DEADLINE)]
-            if {one.result for one in failures} != {Result.MISSED_DEADLINE}:
-                continue
-            tests = sorted({one.test for one in failures})
-            print(f"\nA second run after a missed deadline: {' '.join(tests)}", flush=True)
-            passed = self.build.run([entry], 1, only="\n".join(tests))
-            second = reports.read(self.build.report_of(entry))
-            if passed and {(one.test, one.result) for one in second} == {(test, Result.PASSED) for test in tests}:
-                self.passed |= passed
-                self.late += tests
-                self.outcomes[entry] = [one for one in self.outcomes[entry] if one.test not in tests] + second
 
     def all_outcomes(self) -> list[Outcome]:
         return [one for outcomes in self.outcomes.values() for one in outcomes]
@@ -92,7 +80,7 @@ class Run:
     def faults(self, rules: Rules) -> list[str]:
         faults = []
         for entry in self.entries:
-            failed = {one.test for one in self.outcomes[entry] if one.result in (Result.FAILED, Result.MISSED_DEADLINE)}
+            failed = {one.test for one in self.outcomes[entry] if one.result is Result.FAILED}
             if failed or entry.name not in self.passed:
                 faults.append(" ".join(["failed:", entry.name, *sorted(failed)]))
         return faults + [f"skipped for a reason that {PATH} does not permit: {one.test}: {one.reason}"
@@ -103,34 +91,24 @@ class Run:
                 if entry.name not in self.passed or self.has_run(entry, path)}
 
 
-def run_all(build: Build, entries: list[Entry], asked: argparse.Namespace) -> list[Run]:
-    """Runs the tests with processes first. They often wait, and meanwhile the programs of the other tests compile."""
-    def targets_of(some: list[Entry]) -> list[str]:
-        return asked.target or sorted({entry.target for entry in some if entry.target})
-
-    first = [entry for entry in entries if not entry.is_deterministic()]
-    second = [entry for entry in entries if entry.is_deterministic()]
-    build.clear_reports()
-    runs = []
-    if first:
-        build.compile(targets_of(first), asked.jobs)
-        with build.compiling_when_idle(targets_of(second) if second else [], asked.jobs):
-            runs.append(Run(build, first, asked.jobs))
-        if not build.is_sanitized():
-            runs[0].repeat_missed_deadlines()
-    if second:
-        build.compile(targets_of(second), asked.jobs)
-        runs.append(Run(build, second, asked.jobs))
-    return runs
+def write_times(run: Run) -> pathlib.Path:
+    """Writes the recorded times beside the reports, with new ones for the entries that have passed."""
+    recorded, path = TREE / TIMES, run.build.reports / "times.txt"
+    lines, names = recorded.read_text().splitlines(), {entry.name for entry in run.build.entries()}
+    rows = {line.split()[0]: line for line in lines if line.split()[0] in names}
+    for entry in run.entries:
+        if entry.name in run.passed and (cpu := run.build.cpu_seconds_of(entry)) is not None:
+            rows[entry.name] = f"{entry.name} {max(run.passed[entry.name], 0.1):.1f} {cpu:.1f}"
+    head = [line for line in lines if line.startswith("#")]
+    path.write_text("".join(f"{line}\n" for line in head + sorted(rows.values())))
+    return path
 
 
-def record_times(runs: list[Run]) -> None:
-    """Replaces the times of the entries that have passed, and drops those of entries that no longer exist."""
-    path, names = TREE / TIMES, {entry.name for entry in runs[0].build.entries()}
-    head, *rows = path.read_text().splitlines()
-    seconds = {name: int(value) for name, value in map(str.split, rows) if name in names}
-    seconds |= {name: math.ceil(value) for run in runs for name, value in run.passed.items()}
-    path.write_text("".join(f"{line}\n" for line in [head, *(f"{name} {seconds[name]}" for name in sorted(seconds))]))
+def soak(build: Build, entries: list[Entry], asked: argparse.Namespace) -> int:
+    faults = repeats.soak(build, entries, asked.soak, asked.jobs)
+    faults += [f"data race: {path}" for path in build.race_reports()]
+    print(f"\n{len(entries)} entries, {asked.soak} rounds", *faults, f"{len(faults)} failed", sep="\n")
+    return 1 if faults else 0
 
 
 def main() -> int:
@@ -142,32 +120,34 @@ def main() -> int:
     if not entries:
         print("The change affects no test.")
         return 0
+    # No compiler runs beside the tests: it would make their results depend on the state of the compiler cache.
+    build.compile(asked.target or sorted({entry.target for entry in entries if entry.target}), asked.jobs)
+    build.clear_reports()
+    if asked.soak:
+        return soak(build, entries, asked)
     if asked.filters or asked.label or asked.release_only or asked.changed_since is not None:
         files = sorted({path for entry in entries for path in entry.sources})
     else:
         files = [path for path in files_of(TREE) if not rules.is_release_only(path)]
     required = list(filter(is_test_file, files))
 
-    runs = run_all(build, entries, asked)
+    run = Run(build, entries, asked.jobs)
+    times = write_times(run)
     if asked.record_times:
-        record_times(runs)
-    outcomes = [one for run in runs for one in run.all_outcomes()]
-    judged = {path for run in runs for path in run.judged_files()}
-    faults = [fault for run in runs for fault in run.faults(rules)]
+        shutil.copyfile(times, TREE / TIMES)
+    outcomes, judged, faults = run.all_outcomes(), run.judged_files(), run.faults(rules)
     faults += [f"data race: {path}" for path in build.race_reports()]
     faults += [f"has not run: {path}" for path in required if path not in judged]
     if asked.repeat_changed and not faults:
-        faults += repeats.faults(build, entries, asked.changed_since, asked.jobs)
+        faults += repeats.check_changed(build, entries, asked.changed_since, asked.jobs)
 
     for one in outcomes:  # a CI server may keep only the end of the output
-        if one.result in (Result.FAILED, Result.MISSED_DEADLINE):
+        if one.result is Result.FAILED:
             print(f"{one.test}: {one.reason:.300}")
     print(f"\n{len(entries)} entries, {len(required)} test files")
     skips = collections.Counter(one.reason for one in outcomes if one.result is Result.SKIPPED)
     for reason, count in sorted(skips.items()):
         print(f"skipped {count}: {reason}")
-    for test in (test for run in runs for test in run.late):
-        print(f"passed only in its second run, and the cause is a fault to repair: {test}")
     for fault in faults:
         print(fault)
     passed = sum(one.result is Result.PASSED for one in outcomes)

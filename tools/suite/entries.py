@@ -1,16 +1,13 @@
 """Lists and runs the entries of ctest. An entry is one test program, or one file of pytest."""
-import contextlib
 import dataclasses
 import json
 import os
 import pathlib
 import shutil
 import subprocess
-from collections.abc import Iterator
 from xml.etree import ElementTree
 
-# An entry that needs the CPU takes all slots of a core (PH_TEST_SLOTS in CMakeLists.txt).
-SLOTS_PER_JOB = 6
+SLOTS_PER_CORE = 100  # as in schedule.cmake
 DETERMINISTIC_LABELS = {"unit", "sim", "fuzz"}
 
 
@@ -48,26 +45,6 @@ class Build:
         if targets and subprocess.run(["ninja", "-j", str(jobs), *targets], cwd=self.folder, check=False).returncode:
             raise SystemExit(f"tools/dev test: the build in {self.folder} has failed")
 
-    @contextlib.contextmanager
-    def compiling_when_idle(self, targets: list[str], jobs: int) -> Iterator[None]:
-        """Compiles with the CPU time that the body leaves, and then to the end. Call compile() afterwards: it shows errors."""
-        if not targets:
-            yield
-            return
-        with subprocess.Popen(["chrt", "--idle", "0", "ninja", "-j", str(jobs), *targets], cwd=self.folder,
-                              stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL) as ninja:
-            try:
-                yield
-                if ninja.poll() is None:
-                    print("\nThe programs of the other tests are still compiling.", flush=True)
-                ninja.wait()
-            finally:
-                ninja.terminate()
-
-    def is_sanitized(self) -> bool:
-        cache = (self.folder / "CMakeCache.txt").read_text().splitlines()
-        return any(line.startswith("PH_SANITIZE:") and not line.endswith("=") for line in cache)
-
     def clear_reports(self) -> None:
         shutil.rmtree(self.reports, ignore_errors=True)
         self.reports.mkdir()
@@ -75,12 +52,17 @@ class Build:
     def report_of(self, entry: Entry) -> pathlib.Path:
         return self.reports / f"{entry.name}.xml"
 
+    def cpu_seconds_of(self, entry: Entry) -> float | None:
+        """Returns what measure.py has written, or None if the entry has run without it."""
+        path = self.reports / f"{entry.name}.cpu"
+        return float(path.read_text()) if path.exists() else None
+
     def race_reports(self) -> list[pathlib.Path]:
         """Returns the reports of ThreadSanitizer. A process that a test kills has no exit code that shows them."""
         return sorted(self.reports.glob("race.*"))
 
-    def run(self, entries: list[Entry], slots: int, only: str = "") -> dict[str, float]:
-        """Runs the entries side by side, and returns the seconds of those that passed. `only`: see tests/conftest.py."""
+    def run(self, entries: list[Entry], cores: int, **more: str) -> dict[str, float]:
+        """Runs the entries side by side, and returns the seconds of those that passed. `more` are further variables."""
         summary = self.reports / "ctest.xml"
         for path in (summary, *map(self.report_of, entries)):
             path.unlink(missing_ok=True)
@@ -88,9 +70,10 @@ class Build:
         # With an interval, the sanitizer's allocator reads the clock, and libfaketime then deadlocks at the start.
         races = f"allocator_release_to_os_interval_ms=-1 suppressions={self.tree}/tests/tsan.supp log_path={self.reports}/race"
         # Only clang looks for the use of a stack frame after its return by default, which makes the simulators slower.
-        variables = {"ASAN_OPTIONS": "detect_stack_use_after_return=0", **os.environ, "PH_ONLY": only, "TSAN_OPTIONS": races}
+        variables = {"ASAN_OPTIONS": "detect_stack_use_after_return=0", **os.environ, **more, "TSAN_OPTIONS": races}
         variables["PYTEST_DISABLE_PLUGIN_AUTOLOAD"] = "1"  # the tests use no plug-in, and the search costs a fifth of each start
-        subprocess.run(["ctest", "--output-on-failure", "--output-junit", summary, "-j", str(slots), "-I", numbers],
+        slots = str(SLOTS_PER_CORE * cores)
+        subprocess.run(["ctest", "--output-on-failure", "--output-junit", summary, "-j", slots, "-I", numbers],
                        cwd=self.folder, env=variables, check=False)
         cases = ElementTree.parse(summary).iter("testcase")
         return {case.attrib["name"]: float(case.attrib["time"]) for case in cases if case.attrib["status"] == "run"}

@@ -10,7 +10,6 @@ from xml.etree import ElementTree
 class Result(enum.Enum):
     PASSED = enum.auto()
     SKIPPED = enum.auto()
-    MISSED_DEADLINE = enum.auto()  # and has no other failure
     FAILED = enum.auto()
 
 
@@ -30,14 +29,12 @@ def skip_reason(skipped: ElementTree.Element) -> str:
 
 
 def outcome_of(case: ElementTree.Element) -> Outcome:
-    properties = [(one.get("name"), one.get("value", "")) for one in case.iter("property")]
-    test = dict(properties).get("id") or f"{case.get('classname')}.{case.get('name')}"
+    properties = {one.get("name"): one.get("value", "") for one in case.iter("property")}
+    test = properties.get("id") or f"{case.get('classname')}.{case.get('name')}"
     # The attribute names the file that defines a test, and the id of pytest the file that has collected it.
     file = test.split("::")[0] if "::" in test else re.sub(r"^(\.\.?/)+", "", os.path.normpath(case.get("file", "")))
     if failures := case.findall("failure") + case.findall("error"):
-        kinds = {value for name, value in properties if name == "failure"}
-        result = Result.MISSED_DEADLINE if kinds == {"deadline"} else Result.FAILED
-        return Outcome(test, file, result, " ".join(failures[0].get("message", "").split()))
+        return Outcome(test, file, Result.FAILED, " ".join(failures[0].get("message", "").split()))
     if (skipped := case.find("skipped")) is not None:
         return Outcome(test, file, Result.SKIPPED, skip_reason(skipped))
     if case.get("status") == "notrun":
