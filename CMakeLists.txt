@@ -1,7 +1,7 @@
 # posthouse: one binary made of rooms. A room is a folder of appliance/. It becomes one static library, and its
 # *_test.cc files become the test program `<floor>_<room>_test`. A room links only to rooms of lower floors, so a source
 # file with a wrong include does not link either; `tools/dev lint` checks the includes themselves.
-cmake_minimum_required(VERSION 3.25...4.4)
+cmake_minimum_required(VERSION 4.4)
 project(posthouse VERSION 0.5.0 LANGUAGES CXX)
 
 set(CMAKE_CXX_STANDARD 23)

@@ -1,7 +1,7 @@
 # Copies the manual and the design notes from TREE to FOLDER. The package has no source code, so a link to a file that is not
 # copied becomes plain text with the file's path in the source tree.
 #   cmake -DTREE=... -DFOLDER=... -P install_manual.cmake
-cmake_minimum_required(VERSION 3.25...4.4)
+cmake_minimum_required(VERSION 4.4)
 
 file(GLOB_RECURSE manual RELATIVE ${TREE} ${TREE}/docs/* ${TREE}/config/*)
 file(GLOB notes RELATIVE ${TREE} ${TREE}/*.md ${TREE}/appliance/*/docs/*.md ${TREE}/appliance/*/*/docs/*.md

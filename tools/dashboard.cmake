@@ -2,7 +2,7 @@
 #   cmake -DFOLDER=build/dashboard [-DDASHBOARD=OFF] -P tools/dashboard.cmake
 # The sources are copied to FOLDER first, so the tree may be read-only. The result has no time and no path, and its file
 # changes only if its content does. With DASHBOARD=OFF it has no files, and npm is not needed.
-cmake_minimum_required(VERSION 3.25...4.4)
+cmake_minimum_required(VERSION 4.4)
 cmake_path(ABSOLUTE_PATH FOLDER)
 set(source ${CMAKE_CURRENT_LIST_DIR}/../appliance/dashboard)
 set(bytes_max 307200)  # 300 KiB over the wire, for slow links to plants

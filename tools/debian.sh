@@ -5,7 +5,7 @@
 #   tools/debian.sh RELEASE package [ARGUMENT...]     writes build/package/posthouse_VERSION_ARCH.deb
 #   tools/debian.sh RELEASE readme                    runs the two commands of the README in a clean system
 #   tools/debian.sh RELEASE try PACKAGE               installs, uses, removes and purges a package in a clean system
-# The mirrors, the transport options of apt, the certificate authorities, the compiler cache and Node.js are those of this machine.
+# The mirrors, the transport options of apt, the certificate authorities and the compiler cache are those of this machine.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 . tools/environment.sh
@@ -67,8 +67,8 @@ mkdir -p "$compiled"
 # Runs as root in the namespace, with the tree as its folder.
 enter() {
   set -euo pipefail
-  local root=$1 compiled=$2 node=$3 npm=$4 name
-  shift 4
+  local root=$1 compiled=$2 security=$3 name
+  shift 3
   rm -rf "$root/src" "$root"/tmp/*
   git -c safe.directory='*' clone --quiet --no-hardlinks --no-checkout . "$root/src"
   git -C "$root/src" reset --quiet
@@ -78,12 +78,9 @@ enter() {
     [ ! -e "$name" ] || cp -rLT "$name" "$root$name"
   done
   printf '#!/bin/sh\nexit 101\n' | install /dev/stdin "$root/usr/sbin/policy-rc.d" # packages start no servers
+  echo "$security" >"$root/etc/apt/sources.list.d/security.list"
   echo force-unsafe-io >"$root/etc/dpkg/dpkg.cfg.d/unsafe-io"
   mkdir -p "$root/ccache"
-  rm -rf "$root/usr/local/lib/npm"
-  cp -a "$npm" "$root/usr/local/lib/npm"
-  cp "$node" "$root/usr/local/bin/node"
-  ln -sf ../lib/npm/bin/npm-cli.js "$root/usr/local/bin/npm"
   mount --make-rprivate /
   mount --bind "$root" "$root"
   mount --bind "$compiled" "$root/ccache"
@@ -94,15 +91,16 @@ enter() {
   cd "$root"
   mount --move . / # in a plain chroot, the tests could make no user namespaces
   exec chroot . env -i -C /src PATH=/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin HOME=/root LANG=C.UTF-8 CCACHE_DIR=/ccache \
-    NODE_EXTRA_CA_CERTS=/etc/ssl/certs/ca-certificates.crt "$@"
+    {NODE_EXTRA_CA_CERTS,PIP_CERT,SSL_CERT_FILE}=/etc/ssl/certs/ca-certificates.crt "$@"
 }
 
 variables=(PH_JOBS="${PH_JOBS:-$(nproc)}" NPM_CONFIG_REGISTRY="$(npm config get registry)")
-node=("$(node -p process.execPath)" "$(dirname "$(readlink -f "$(command -v npm)")")/..")
+# As on an installed Debian, apt also has the security archive. clang 22 comes from there.
+security=$(PYTHONPATH=tools/image python3 -B -c 'import roots; print(roots.sources()[-1])')
 command=(tools/dev "$verb" "$@")
 [ "$verb" != readme ] || command=(tests/package/try_readme.sh)
 "${as_root[@]}" unshare --mount --fork --pid --kill-child -- bash -c "$(declare -f enter); enter \"\$@\"" bash "$root" "$compiled" \
-  "${node[@]}" "${variables[@]}" bash -ec 'update-ca-certificates >/dev/null; "$@"; exit' bash "${command[@]}"
+  "${security/trixie/$suite}" "${variables[@]}" bash -ec 'update-ca-certificates >/dev/null; "$@"; exit' bash "${command[@]}"
 if [ "$verb" = package ]; then
   mkdir -p build/package
   cp "$root"/src/build/package/*.deb build/package/

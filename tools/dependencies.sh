@@ -6,10 +6,10 @@ set -euo pipefail
 # Prints the kind and the name of a file by which a package is recognized.
 sign_of() {
   case "$1" in
-    g++) echo compiler "C++23 with <expected>, such as g++ 12" ;;
-    cmake) echo cmake 3.25 ;;
+    libc6-dev) echo compiler "of C++, in any version" ;;
+    python3-venv) echo module ensurepip ;;
     libboost*) echo boost 1.81 ;;
-    ccache | mold | ca-certificates | fonts-inter | libatomic1 | libclang-rt-*) echo optional ;;
+    ccache | mold | ca-certificates | fonts-inter | libclang-rt-*) echo optional ;;
     libbenchmark-dev) echo header benchmark/benchmark.h ;;
     libcli11-dev) echo header CLI/CLI.hpp ;;
     libcrypt-dev) echo header crypt.h ;;
@@ -62,15 +62,15 @@ sign_of() {
 }
 
 holds() { # CONDITION [HEADER]: asks the preprocessor, so that CXX and CPATH apply
-  printf '#include <%s>\n#if !(%s)\n#error\n#endif\n' "${2:-version}" "$1" | "${CXX:-c++}" -std=c++2b -E -x c++ -
+  printf '#include <%s>\n#if !(%s)\n#error\n#endif\n' "${2:-stdio.h}" "$1" | "${CXX:-c++}" -E -x c++ -
 }
 
 exists() { # KIND NAME
   case "$1" in
-    compiler) holds 'defined __cpp_lib_expected' ;;
-    cmake) { echo "cmake version $2"; cmake --version | sed -n 1p; } | sort --version-sort --check ;;
+    compiler) holds 1 ;;
     boost) holds "BOOST_VERSION / 100 % 1000 >= ${2#1.}" boost/version.hpp ;;
     header) holds "__has_include(<$2>)" ;;
+    module) python3 -c "import $2" ;;
     file) compgen -G "$2" ;;
     program) PATH=$PATH:/usr/sbin:/sbin command -v "$2" ;;
   esac >/dev/null 2>&1

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Installs missing Debian packages for building, testing and linting posthouse. Works on Debian 12 and 13, as root or
-# through sudo. It asks dpkg first, so it takes a tenth of a second if no package is missing. On another system it lists the
-# dependencies, and succeeds if they exist; with apt, as on Ubuntu, it installs the missing ones.
+# Installs what is missing for building, testing and linting posthouse: packages of Debian, PyPI and npm, and the tools of
+# tools/toolchain.sh. Works on Debian 12 and 13, as root or through sudo, and takes a fraction of a second if nothing is missing.
+# On another system it lists the Debian packages, and continues if their contents exist; with apt, as on Ubuntu, it installs them.
 #   tools/install.sh [build] [dashboard] [test] [interop] [browser] [demo] [lint] [fuzz] [chroot] [package] [image]
 #                    [container] [python] [servers]      (default: all but servers)
 # python installs the environment of tools/requirements.txt; so does each set whose tools are written in Python.
@@ -22,20 +22,21 @@ case "${ID:-}${VERSION_ID:-13}" in
   *) boost=libboost-dev ;;
 esac
 
-build=(g++ cmake ninja-build pkg-config ccache mold "$boost" libmbedtls-dev libssl-dev libleveldb-dev libsnappy-dev
+compiler=(binutils libc6-dev)
+build=("${compiler[@]}" ninja-build pkg-config ccache mold "$boost" libmbedtls-dev libssl-dev libleveldb-dev libsnappy-dev
   libcrypt-dev libtomlplusplus-dev libsystemd-dev libfmt-dev libspdlog-dev libcli11-dev libzstd-dev zlib1g-dev libre2-dev libgtest-dev
   libgmock-dev libbenchmark-dev libprotozero-dev librdkafka-dev libyaml-dev liblz4-dev libidn-dev libdeflate-dev)
-python=(ca-certificates g++ libleveldb-dev)  # pip compiles plyvel
+python=(ca-certificates "${compiler[@]}" libleveldb-dev)  # pip compiles plyvel
 containers=(binutils ca-certificates patchelf skopeo tzdata umoci)
 test=(fdisk mosquitto mosquitto-clients prometheus fail2ban faketime
   procps strace openssl haproxy etcd-server iproute2 git groff-base nftables openssh-client systemd dbus-daemon
   e2fsprogs mount mtools qemu-utils jq curl xz-utils zstd lz4 tzdata rsyslog rsyslog-gnutls kcat logrotate bindfs
   "${containers[@]}" "${databases[@]}")
-interop=(libatomic1)  # for Node.js, which Debian has only in older versions
-dashboard=(cmake ca-certificates "${interop[@]}")
-browser=(chromium fonts-inter "${interop[@]}")
+interop=(ca-certificates)
+dashboard=(ca-certificates)
+browser=(ca-certificates chromium fonts-inter)
 demo=(curl mosquitto-clients procps iproute2)
-lint=(git shellcheck clang-format-19 clang-tidy-19 universal-ctags ca-certificates "${interop[@]}")
+lint=(git shellcheck clang-format-19 clang-tidy-19 universal-ctags ca-certificates)
 fuzz=(clang-19 libclang-rt-19-dev llvm-19)
 chroot=(mmdebstrap debian-archive-keyring)
 package=(dpkg-dev file)
@@ -56,10 +57,13 @@ for set in "${sets[@]}"; do
   esac
 done
 
-if asked_for 'dashboard|interop|browser|lint' && ! command -v npm >/dev/null; then
-  echo "tools/install.sh: install Node.js 26 with npm first; Debian's version is too old" >&2
-  exit 1
-fi
+tools=()
+! asked_for 'build|python' || tools+=(gcc)
+! asked_for 'build|dashboard' || tools+=(cmake)
+! asked_for python || tools+=(python)
+! asked_for 'dashboard|interop|browser|lint' || tools+=(node)
+mapfile -t lacking < <(tools/toolchain.sh lacking "${tools[@]}")
+[ ${#lacking[@]} -eq 0 ] || wanted+=(ca-certificates python3-venv)
 
 python_packages() {
   asked_for python && [ ! -e "$python_environment/.ready" ] || return 0
@@ -69,7 +73,7 @@ python_packages() {
     [ ! -e "$python_environment/.ready" ] || exit 0
     say "Installing the Python packages of tools/requirements.txt in $python_environment."
     "python$(<.python-version)" -m venv --clear "$python_environment"
-    "$python_environment/bin/pip" install --quiet --no-deps --requirement tools/requirements.txt
+    "$python_environment/bin/pip" install --quiet --disable-pip-version-check --no-deps --requirement tools/requirements.txt
     "$python_environment/bin/pip" check
     touch "$python_environment/.ready"
   ) 9>"$tools_cache/install.lock" >&2
@@ -99,6 +103,13 @@ dashboard_modules() {
   cp "$at/package-lock.json" "$at/node_modules/.installed"
 }
 
+other_packages() {
+  [ ${#lacking[@]} -eq 0 ] || tools/toolchain.sh install "${lacking[@]}"
+  python_packages
+  node_modules
+  dashboard_modules
+}
+
 missing_now() {
   comm -13 <(dpkg-query -W -f='${binary:Package} ${db:Status-Status}\n' 2>/dev/null |
     awk '$2 == "installed" { sub(/:.*/, "", $1); print $1 }' | sort -u) <(printf '%s\n' "${wanted[@]}" | sort -u | sed '/^$/d')
@@ -119,9 +130,7 @@ if [ ${#missing[@]} -gt 0 ] && { [ "${ID:-}" != debian ] || ! has_apt; }; then
   fi
 fi
 if [ ${#missing[@]} -eq 0 ]; then
-  python_packages
-  node_modules
-  dashboard_modules
+  other_packages
   exit 0
 fi
 
@@ -145,6 +154,4 @@ if ! known || ! install; then
   "${apt[@]}" update >&2
   install
 fi
-python_packages
-node_modules
-dashboard_modules
+other_packages

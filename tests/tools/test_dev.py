@@ -28,7 +28,7 @@ RUNS = "pathlib.Path(__file__).with_suffix('.runs')"
 class Tree:
     def __init__(self, root):
         self.root = root
-        self.lines = ["cmake_minimum_required(VERSION 3.25)", "project(tree LANGUAGES NONE)", "enable_testing()",
+        self.lines = ["cmake_minimum_required(VERSION 4.4)", "project(tree LANGUAGES NONE)", "enable_testing()",
                       "include(tools/suite/schedule.cmake)"]
         shutil.copytree(TREE / "tools/suite", root / "tools/suite")
         for name in ("tools/dev", "tools/environment.sh", "tools/requirements.txt", ".python-version", "CMakePresets.json",

@@ -14,7 +14,7 @@ import new_files  # noqa: E402
 import tidy  # noqa: E402
 import tidy_unit  # noqa: E402
 
-CMAKE = """cmake_minimum_required(VERSION 3.25)
+CMAKE = """cmake_minimum_required(VERSION 4.4)
 set(CMAKE_CXX_COMPILER_FORCED ON)
 project(small LANGUAGES CXX)
 set(CMAKE_EXPORT_COMPILE_COMMANDS ON)

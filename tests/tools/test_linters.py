@@ -40,7 +40,7 @@ OLD = {
     "config/posthouse.toml": "",
     "appliance/large_classes.toml": "",
     "appliance/floors.toml": 'floors = ["base"]\nedge = []\nheader = []\nclock = { allow = [] }\n',
-    "CMakeLists.txt": """cmake_minimum_required(VERSION 3.25)
+    "CMakeLists.txt": """cmake_minimum_required(VERSION 4.4)
 project(small LANGUAGES CXX)
 set(CMAKE_EXPORT_COMPILE_COMMANDS ON)
 file(GLOB sources RELATIVE ${CMAKE_SOURCE_DIR}/appliance appliance/base/*.cc)

@@ -90,7 +90,7 @@ def main() -> None:
     options.output = options.output or roots.TREE / "build" / ("portable" if options.verb == "portable" else "container")
     if os.geteuid():  # for the package scripts, and for namespaces
         kept = [f"{name}={value}" for name, value in os.environ.items() if name.startswith("PH_")]
-        os.execvp("sudo", ["sudo", *kept, sys.executable, *sys.argv])
+        os.execvp("sudo", ["sudo", *kept, f"PATH={os.environ['PATH']}:/usr/sbin:/sbin", sys.executable, *sys.argv])
     verbs[options.verb](options)
 
 

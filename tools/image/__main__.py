@@ -38,7 +38,7 @@ def as_root():
     """Starts this program again through sudo if it does not run as root: package folders contain other users' files."""
     if os.geteuid():
         kept = [f"{name}={value}" for name, value in os.environ.items() if name.startswith("PH_")]
-        os.execvp("sudo", ["sudo", *kept, sys.executable, *sys.argv])
+        os.execvp("sudo", ["sudo", *kept, f"PATH={os.environ['PATH']}:/usr/sbin:/sbin", sys.executable, *sys.argv])
 
 
 def verb_build(options):

@@ -5,10 +5,12 @@ A folder is made once and kept in the cache, PH_IMAGE_CACHE or build/image-cache
 import contextlib
 import fcntl
 import hashlib
+import json
 import os
 import pathlib
 import shutil
 import subprocess
+import sys
 
 TREE = pathlib.Path(__file__).resolve().parents[2]
 CACHE = pathlib.Path(os.environ.get("PH_IMAGE_CACHE") or TREE / "build/image-cache").resolve()
@@ -20,7 +22,7 @@ TOOLS = """apt-utils binutils ca-certificates cpio cryptsetup-bin debian-archive
 file kmod mkosi mtools openssl python3-pefile qemu-user-static reprepro systemd systemd-boot systemd-boot-efi
 systemd-container systemd-repart systemd-sysv systemd-ukify udev uidmap xz-utils zstd""".split()
 # Without make, GCC optimizes the program at link time on one core.
-COMPILER = "ca-certificates ccache cmake g++ make mold ninja-build pkgconf".split()
+COMPILER = "ca-certificates ccache g++ make mold ninja-build pkgconf".split()
 LIBRARIES = """libboost1.83-dev libcli11-dev libcrypt-dev libdeflate-dev libfmt-dev libidn-dev libleveldb-dev liblz4-dev libmbedtls-dev
 librdkafka-dev libre2-dev libsnappy-dev libprotozero-dev libspdlog-dev libssl-dev libsystemd-dev libtomlplusplus-dev libyaml-dev
 libzstd-dev zlib1g-dev""".split()
@@ -105,6 +107,15 @@ def compiler(architecture):
     foreign = [package if package == "libcli11-dev" else f"{package}:arm64"  # the same for all architectures
                for package in LIBRARIES + ["libc6-dev", "libstdc++-14-dev"]]
     return make("compiler-arm64", ["amd64", "arm64"], COMPILER + ["g++-aarch64-linux-gnu", *foreign])
+
+
+def cmake():
+    """Returns a folder with the CMake that the project requires, which Debian 13 lacks. It runs wherever it is mounted."""
+    required = json.loads((TREE / "CMakePresets.json").read_text())["cmakeMinimumRequired"]
+    with locked("cmake"):
+        subprocess.run([sys.executable, TREE / "tools/conda.py", CACHE / "cmake", "cmake={major}.{minor}".format(**required)],
+                       check=True)
+    return CACHE / "cmake"
 
 
 def run_in(root, command, mounts=(), environment=None):

@@ -12,12 +12,7 @@ install_kafka() {
 }
 
 install_conda() {
-  if ! command -v micromamba >/dev/null; then
-    echo "tools/dev servers: install micromamba, which takes MinIO, DuckDB and OpenSearch from conda-forge" >&2
-    exit 1
-  fi
-  micromamba create --quiet --yes --prefix "$folder/conda" --override-channels --channel conda-forge \
-    minio-server=2025.01 duckdb-cli=1.5 opensearch=3.5
+  "$here/../dev" python "$here/../conda.py" "$folder/conda" minio-server=2025.01 duckdb-cli=1.5 opensearch=3.5
 }
 
 # The package of syslog-ng would remove rsyslog, and those of Ceph would add users, rules for disks and services. So they
