@@ -44,7 +44,7 @@ sign_of() {
     e2fsprogs) echo program mkfs.ext4 ;;
     fail2ban) echo program fail2ban-regex ;;
     iproute2) echo program ip ;;
-    llvm-19) echo program llvm-symbolizer-19 ;;
+    llvm-22) echo program llvm-symbolizer-22 ;;
     maven) echo program mvn ;;
     mosquitto-clients) echo program mosquitto_pub ;;
     nftables) echo program nft ;;

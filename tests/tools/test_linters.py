@@ -171,7 +171,7 @@ def test_each_missing_program_is_a_fault(repository, faults, tmp_path):
         (tmp_path / program).symlink_to(shutil.which(program))
     assert sorted(lint(repository, PATH=str(tmp_path))) == [
         f"{program} is missing: run `tools/dev install lint`"
-        for program in ("clang-format-19", "clang-tidy-19", "ctags", "flake8", "mypy", "node", "shellcheck")]
+        for program in ("clang-format-22", "clang-tidy-22", "ctags", "flake8", "mypy", "node", "shellcheck")]
 
 
 def test_missing_packages_of_npm_are_faults(repository, tmp_path):
@@ -180,7 +180,7 @@ def test_missing_packages_of_npm_are_faults(repository, tmp_path):
     root = tmp_path / "copy"
     shutil.copytree(repository, root, ignore=shutil.ignore_patterns("node_modules", "build"))
     missing = {fault.split(" is missing: ")[0] for fault in lint(root, "--no-tidy", PATH=str(tmp_path))}
-    assert missing == {"eslint", "prettier", "tsc", "clang-format-19", "ctags", "flake8", "mypy", "shellcheck"}
+    assert missing == {"eslint", "prettier", "tsc", "clang-format-22", "ctags", "flake8", "mypy", "shellcheck"}
 
 
 @pytest.fixture

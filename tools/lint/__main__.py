@@ -9,8 +9,8 @@
   disk formats         code takes prefixes and versions from the table of stored records, whose released rows stay
   language             comments and documents name their subject: at most 3 vague words per 1,000 in a changed file
   live reads           a test does not assert the live state of a node directly after a wait
-  format               clang-format-19 on every C++ file; Prettier and strict tsc on the whole dashboard
-  linters              on new files (new_files.py): clang-tidy-19 (--all: on all), flake8, mypy, shellcheck and ESLint
+  format               clang-format-22 on every C++ file; Prettier and strict tsc on the whole dashboard
+  linters              on new files (new_files.py): clang-tidy-22 (--all: on all), flake8, mypy, shellcheck and ESLint
   static analyzer      on the edited ones among the files of clang-tidy (edits.py; --analyze: on all of them)
 Files and functions over the aim are reported and do not fail. A missing program is a fault. successes.py caches the
 checks that passed.

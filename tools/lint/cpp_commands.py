@@ -4,14 +4,16 @@ compile_commands.json names units, which include the sources (`ph_units` in CMak
 A header has the flags of the nearest source that includes it, or else of a source in its folder. CMake runs in build/lint, so
 neither the options of a build nor a running build affect the lint.
 """
+import functools
 import hashlib
 import json
 import os
 import pathlib
 import re
 import shlex
+import subprocess
 
-from linter import CannotCheck, Linter
+from linter import CannotCheck, Linter, nearness
 
 BUILD = "build/lint"
 # clang cannot read the precompiled headers of g++, and their text would hide a missing include.
@@ -42,8 +44,16 @@ def configure(root: pathlib.Path, names: list[str]) -> None:
     stamp.write_text(state.hexdigest())
 
 
+@functools.cache
+def library_flag(compiler: str) -> str:
+    """Returns the flag with which clang reads the C++ library of this GCC. That of Debian 12 is too old."""
+    archive = subprocess.check_output([compiler, "-print-libgcc-file-name"], text=True).strip()
+    return f"--gcc-install-dir={pathlib.Path(archive).resolve().parent}"
+
+
 def flags_of(command: str) -> list[str]:
-    flags, words = [], iter(shlex.split(command)[1:])
+    words = iter(shlex.split(command))
+    flags = [library_flag(next(words))]
     for word in words:
         if word in DROPPED_WITH_VALUE:
             next(words)
@@ -94,7 +104,7 @@ class Commands:
         """Returns the flags of a source or header, or None if the build has none for it."""
         if not name.endswith(HEADERS):
             return self.sources.get(name)
-        nearest = sorted(self.sources, key=lambda source: (-len(os.path.commonprefix([name, source])), source))
+        nearest = sorted(self.sources, key=lambda source: (-nearness(name, source), source))
         for source in nearest:
             if name in self.inputs(source, self.sources[source]):
                 return self.sources[source]

@@ -50,6 +50,11 @@ def in_parallel(check: Callable[[Item], list[str]], items: Iterable[Item]) -> li
         return list(dict.fromkeys(fault for faults in pool.map(check, items) for fault in faults))
 
 
+def nearness(name: str, other: str) -> int:
+    """Returns the number of characters with which both paths begin."""
+    return next((index for index, (one, two) in enumerate(zip(name, other)) if one != two), min(len(name), len(other)))
+
+
 def scripts(root: pathlib.Path, names: Iterable[str], suffixes: Sequence[str], interpreters: Sequence[str]) -> list[str]:
     """Returns the files that have one of the suffixes, or one of the interpreters in a first line that begins with `#!`."""
     def runs_with_interpreter(name: str) -> bool:

@@ -9,7 +9,7 @@ import pathlib
 import re
 import sys
 
-from linter import Linter, scripts
+from linter import Linter, nearness, scripts
 from successes import Successes
 
 # A new function without annotations is still a finding at its definition.
@@ -44,8 +44,7 @@ def imports(root: pathlib.Path, name: str, modules: list[str]) -> set[str]:
     for module in imported - sys.stdlib_module_names:
         files = [file for file in modules if f"/{file}".endswith(f"/{module.replace('.', '/')}.py")]
         if files:
-            found.add(max(files, key=lambda file: (os.path.dirname(file) == os.path.dirname(name),
-                                                   len(os.path.commonprefix([file, name])))))
+            found.add(max(files, key=lambda file: (os.path.dirname(file) == os.path.dirname(name), nearness(file, name))))
     return found
 
 

@@ -1,4 +1,4 @@
-"""Runs clang-tidy-19 on sources, tests and headers: on all in a few large units, and on each edited one by itself.
+"""Runs clang-tidy-22 on sources, tests and headers: on all in a few large units, and on each edited one by itself.
 
 clang-tidy matches its checks against all system headers too, also precompiled ones. That takes most of its time, and the files of
 a unit share it. A file by itself gets the static analyzer and the checks that other files of a unit can mislead.
@@ -139,7 +139,7 @@ class Tidy:
 
 def check(root: pathlib.Path, names: list[str], selected: list[str], edited: Iterable[str] = ()) -> list[str]:
     """Returns the findings in the `selected` files; the `edited` ones among them get the analyzer. `names` are all files."""
-    program = Linter(root, "clang-tidy-19")
+    program = Linter(root, "clang-tidy-22")
     checked = [name for name in selected if name.endswith(HEADERS + SOURCES)]
     if not checked:
         return []

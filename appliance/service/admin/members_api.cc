@@ -51,7 +51,7 @@ constexpr Column<port::EtcdView> kEtcdColumns[] = {
 constexpr Column<port::MembershipView> kMembershipColumns[] = {
     {"state", "alone|searching|founding|joining|member|leaving|removed|left",
      "alone, searching, founding, joining, member, leaving, removed or left.",
-     PH_VALUE(row.outside&& row.phase == members::Phase::alone ? "searching" : members::name_of(row.phase))},
+     PH_VALUE(row.outside && row.phase == members::Phase::alone ? "searching" : members::name_of(row.phase))},
     {"cause", "string", "The last obstacle, while the node has no quorum.", PH_VALUE(row.cause)},
     {"role", "core|replicant", "core or replicant.", PH_VALUE(members::name_of(row.role))},
     {"cluster_id", "string", "Empty outside of a cluster.", PH_VALUE(row.roster.id)},

@@ -23,7 +23,7 @@ struct Series {
 };
 
 constexpr admin::Column<Series> kHistoryColumns[] = {
-    {"first_seconds", "integer", "Unix time of the first step.", PH_VALUE(row.first_minute* kStepSeconds)},
+    {"first_seconds", "integer", "Unix time of the first step.", PH_VALUE(row.first_minute * kStepSeconds)},
     {"step_seconds", "integer", "Each array has one number for each step.", PH_VALUE(kStepSeconds)},
     {"span_ms", "integer[]", "The measured time; 0: the node has no record.", PH_VALUE(row.of(&Load::span_ms))},
     {"events", "integer[]", "Events that entered a route.", PH_VALUE(row.of(&Load::events))},
