@@ -224,11 +224,15 @@ struct ConfigChange::Change {
   std::vector<QueueMove> undone;  // a revert reverses them
 };
 
-ConfigChange::ConfigChange(std::string file, std::string version, Service& service)
-    : file_(std::move(file)), directory_(config_directory(file_)), version_(std::move(version)), service_(service) {}
+ConfigChange::ConfigChange(std::string file, std::string version, Service& service, Features table)
+    : file_(std::move(file)),
+      directory_(config_directory(file_)),
+      version_(std::move(version)),
+      service_(service),
+      features_(table) {}
 
 Result<RevisionLog> ConfigChange::open(Duration wait) const {
-  auto log = RevisionLog::open(directory_ + "/revisions", wait);
+  auto log = RevisionLog::open(directory_ + "/revisions", wait, features_);
   if (!log && (log.error().os_error == EROFS || log.error().os_error == EACCES))
     log.error().detail += "; a change needs write access to the directory. Change a mounted file at its source";
   if (log) PH_TRY(record_edited(*log));
@@ -656,9 +660,9 @@ HelperAnswer ConfigChange::preview_boot(const std::string& version) {
   next.revision = revision_for(version, held, log);
   next.next_file = log.text(next.revision).value_or(next.file);
   next.overlay = io::read_position(next.file).value_or(config::Position{}).overlay;
-  HelperAnswer answer = effects_of(next, features());
+  HelperAnswer answer = effects_of(next, features_);
   add_data_check(next, answer);
-  add_access_check(next, log.text(held).value_or(next.file), features(), answer);
+  add_access_check(next, log.text(held).value_or(next.file), features_, answer);
   return answer;
 }
 

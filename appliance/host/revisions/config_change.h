@@ -59,7 +59,7 @@ struct ChangeOptions {
 class ConfigChange {
  public:
   /// `file`: posthouse.toml. `version`: of the running system; see running_version().
-  ConfigChange(std::string file, std::string version, Service& service);
+  ConfigChange(std::string file, std::string version, Service& service, Features table = features());
 
   HelperAnswer diff(const std::string& text, FileSet files = {});
   HelperAnswer apply(const std::string& text, const ChangeOptions& options);
@@ -102,6 +102,7 @@ class ConfigChange {
 
   std::string file_, directory_, version_;
   Service& service_;
+  Features features_;
 };
 
 /// Returns IMAGE_VERSION of the system, or `program` if the system is no image of posthouse.

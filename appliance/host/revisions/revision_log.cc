@@ -14,7 +14,6 @@
 
 #include "base/log.h"
 #include "host/helper/durable_file.h"
-#include "host/revisions/features.h"
 #include "io/clock.h"
 #include "io/config_file.h"
 #include "port/files.h"
@@ -89,12 +88,13 @@ std::string_view name_of(RevisionState state) {
   return kStateNames[static_cast<size_t>(state)];
 }
 
-Result<RevisionLog> RevisionLog::open(std::string directory, Duration wait) {
+Result<RevisionLog> RevisionLog::open(std::string directory, Duration wait, Features table) {
   if (::mkdir(directory.c_str(), 0700) != 0 && errno != EEXIST)
     return fail_errno(port::file_errors::failed, directory, errno);
   PH_ASSIGN(Descriptor lock, take_lock(directory + "/lock", wait));
   RevisionLog log = read(std::move(directory));
   log.lock_ = std::move(lock);
+  log.features_ = table;
   return log;
 }
 
@@ -159,7 +159,7 @@ Result<std::string> RevisionLog::text(uint64_t number) const {
 
 Result<uint64_t> RevisionLog::add(std::string_view text, Revision revision) {
   revision.number = next_;
-  revision.readable_from = readable_from(text, revision.version, features());
+  revision.readable_from = readable_from(text, revision.version, features_);
   PH_TRY(remove_file(files_path(next_)));  // of a change that ended before its save()
   PH_TRY(replace_text(next_, text));
   revisions_.push_back(std::move(revision));

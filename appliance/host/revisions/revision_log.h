@@ -23,6 +23,7 @@
 #include "base/result.h"
 #include "base/time.h"
 #include "host/helper/descriptor.h"
+#include "host/revisions/features.h"
 
 namespace ph::host {
 
@@ -64,11 +65,13 @@ struct PendingChange {
 class RevisionLog {
  public:
   /// Takes the lock of the directory, which is made if it is missing, and loads the state. Waits for the lock up to
-  /// `wait`; processes get it in the order of their calls. Errors: revisions.locked, file.*
-  static Result<RevisionLog> open(std::string directory, Duration wait);
+  /// `wait`; processes get it in the order of their calls. `table` tells which version reads a new text.
+  /// Errors: revisions.locked, file.*
+  static Result<RevisionLog> open(std::string directory, Duration wait, Features table = features());
   /// Loads the state without the lock; for reading only. A missing directory is an empty log.
   static RevisionLog read(std::string directory);
 
+  Features feature_table() const { return features_; }
   uint64_t current() const { return current_; }
   const std::string& version() const { return version_; }
   const std::optional<PendingChange>& pending() const { return pending_; }
@@ -101,6 +104,7 @@ class RevisionLog {
 
   std::string directory_;
   Descriptor lock_;
+  Features features_ = features();
   uint64_t current_ = 0;
   uint64_t next_ = 1;
   std::string version_;

@@ -33,10 +33,10 @@ void correct_fallback_revision(RevisionLog& log) {
   const auto present = log.text(confirmed), stored = log.text(selected);
   if (selected == confirmed || !present || !stored) return;
   const auto starts = [&](const std::string& text) {
-    return can_start(text) && unreadable_features(text, version, features()).empty();
+    return can_start(text) && unreadable_features(text, version, log.feature_table()).empty();
   };
   const std::string without_removed = settings::keep_removals(*stored, *present).text;
-  std::string corrected = with_access_of(without_removed, *present, version, features());
+  std::string corrected = with_access_of(without_removed, *present, version, log.feature_table());
   const bool whole = starts(corrected);
   if (!whole) corrected = starts(without_removed) ? without_removed : *stored;
   const bool written = corrected == *stored || log.correct_text(selected, corrected);
