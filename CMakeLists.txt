@@ -2,7 +2,7 @@
 # *_test.cc files become the test program `<floor>_<room>_test`. A room links only to rooms of lower floors, so a source
 # file with a wrong include does not link either; `tools/dev lint` checks the includes themselves.
 cmake_minimum_required(VERSION 4.4)
-project(posthouse VERSION 0.5.0 LANGUAGES CXX)
+project(posthouse VERSION 0.6.0 LANGUAGES CXX)
 
 set(CMAKE_CXX_STANDARD 23)
 set(CMAKE_CXX_STANDARD_REQUIRED ON)

@@ -17,11 +17,8 @@ enum class ReleaseFeature : uint8_t {
   retention_for_inodes,
   retention_for_space,
   session_eviction,
-  hashed_ids,
   retention_of_unconfirmed,
-  chained_checkpoints,
   context_in_limits,
-  data_disk,
 };
 
 struct ReleaseFeatureRow {
@@ -38,15 +35,10 @@ inline constexpr ReleaseFeatureRow kReleaseFeatures[] = {
     {ReleaseFeature::retention_for_space, DataLevel::v0_4_0,
      "categories with retain_size lose their oldest chunks when disk space runs short"},
     {ReleaseFeature::session_eviction, DataLevel::v0_4_0, "absent MQTT sessions are evicted when queues fill the disk"},
-    {ReleaseFeature::hashed_ids, DataLevel::v0_5_0,
-     "ids at outputs and in envelopes end with a hash of the event; flush first, or a retry is stored twice"},
     {ReleaseFeature::retention_of_unconfirmed, DataLevel::v0_5_0,
      "on a nearly full disk, retain_age and retain_size also apply to the newest 1 GiB of unconfirmed chunks"},
-    {ReleaseFeature::chained_checkpoints, DataLevel::v0_5_0,
-     "from its next start, a relay notices a restore of its disk or memory by all events that it has sent"},
     {ReleaseFeature::context_in_limits, DataLevel::v0_5_0,
      "retain_size and quota also count the context of stored events"},
-    {ReleaseFeature::data_disk, DataLevel::v0_5_0, "an appliance can move its data to a second disk"},
 };
 
 constexpr const ReleaseFeatureRow& feature_row(ReleaseFeature feature) {

@@ -140,7 +140,7 @@ inline constexpr Kind kKinds[] = {
     {"spool_end", kInside, version(2), "0.1.0", skip, fail},
     {"spool_damage", kInside, version(1), "0.1.0", skip, skip},
     {"spool_cursor", kInside, version(4), "0.1.0", fail, fail},
-    {"spool_chained_cursor", kInside, version(5), "0.5.0", fail, fail, chained_checkpoints},
+    {"spool_chained_cursor", kInside, version(5), "0.5.0", fail, fail},
     {"spool_stream", kInside, version(1), "0.1.0", skip, skip},
     {"spool_parked", kInside, version(1), "0.3.0", fail, fail},
     {"waiting_ages", kInside, version(1), "0.1.0", skip, skip},

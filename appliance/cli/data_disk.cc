@@ -6,7 +6,6 @@
 #include <algorithm>
 #include <memory>
 
-#include "base/release_features.h"
 #include "cli/cli.h"
 #include "cli/helper.h"
 #include "cli/install.h"
@@ -17,8 +16,6 @@
 #include "host/update/data_partition.h"
 #include "host/update/new_data_disk.h"
 #include "host/update/recovery_key.h"
-#include "io/data_level_marker.h"
-#include "io/level_store.h"
 
 namespace ph::cli {
 namespace {
@@ -26,17 +23,10 @@ namespace {
 constexpr ErrorCode kDataNotMoved{"system.data_not_moved"};
 constexpr size_t kRecoveryKeyInputMax = 1024;
 
-Result<> check_data_can_move() {
-  if (host::has_data_disk()) return fail(kDataNotMoved, "the data are on a data disk already; enlarge that disk");
-  PH_ASSIGN(const DataLevel level, io::read_data_level(io::store_directory(host::configured_data_dir())));
-  if (level_has(level, ReleaseFeature::data_disk)) return {};
-  return fail(kDataNotMoved, "run `posthouse upgrade finalize` first: the previous release would not find a data disk");
-}
-
 /// Returns when the move is decided. The lock of the revisions must be held.
 Result<> copy_to_data_disk(const update::Machine& machine, const std::string& disk, update::CopyOptions options,
                            const host::Progress& progress) {
-  PH_TRY(check_data_can_move());
+  if (host::has_data_disk()) return fail(kDataNotMoved, "the data are on a data disk already; enlarge that disk");
   PH_ASSIGN(const host::DataDiskContent content, host::DataDiskContent::assemble());
   options.data = {content.directory(), {content.directory() + "/config/posthouse.toml"}};
   PH_ASSIGN(const std::string uuid, update::write_data_disk(machine, disk, options, progress));

@@ -184,7 +184,8 @@ void add_upgrade_verbs(CLI::App& app, int& code) {
 
   CLI::App* check = group->add_subcommand("check-rollback",
                                           "check that the previous release can use the data and settings of this node");
-  check->add_option("VERSION", o->version, "the previous release, such as 0.4.0")->required();
+  check->add_option("VERSION", o->version, "the previous release, such as " + std::string(level_name(kPreviousLevel)))
+      ->required();
   check->add_option("-c,--config", o->config, "configuration file");
   check->add_flag("--json", o->json, "as JSON");
   check->footer(

@@ -58,13 +58,6 @@ std::optional<WallTime> hardware_time(port::Files& files) {
   return from_unix_ms(std::strtoll(seconds.c_str(), nullptr, 10) * 1000);
 }
 
-/// Real hardware has no snapshots, and its clock may be on a slow bus. The processor of an ARM64 machine does not name
-/// its hypervisor, but the usual ones emulate a PL031.
-bool has_virtual_clock(port::Files& files) {
-  const std::string name = first_bytes(files, "/sys/class/rtc/rtc0/name", 64);
-  return name.contains("pl031") || (!name.empty() && first_bytes(files, "/proc/cpuinfo", 4096).contains(" hypervisor"));
-}
-
 /// Returns true if a time server or the hardware clock confirms the wall clock. A machine without a clock battery
 /// starts with the time of its last shutdown, which looks plausible. Its hardware clock is then missing, or shows
 /// another time.
@@ -169,7 +162,6 @@ Result<> Daemon::open_ports() {
   ports_->machine.proxy_variables = io::ignored_proxy_variables();
   ports_->machine.clock_trusted = [this] { return wall_clock_trusted(*files_); };
   ports_->machine.disk_run = disk_run(*files_, settings_->node.data_dir);
-  if (has_virtual_clock(*files_)) ports_->machine.host_clock = [this] { return hardware_time(*files_); };
   ports_->read_secret = io::read_secret;
   ports_->make_signatures = [](std::shared_ptr<port::TlsContext> tls) {
     return std::make_unique<io::TlsSignatures>(std::move(tls));

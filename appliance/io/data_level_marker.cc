@@ -10,6 +10,7 @@ namespace ph::io {
 namespace {
 
 constexpr std::string_view kMarkerStart = "CURRENT/ the data level is ";
+constexpr std::string_view kLastFinalized = "It was last finalized with ";
 constexpr const char* kRulesWait = "The rules that delete data wait for finalize.\n";
 constexpr const char* kRedirected = ".leveldb";
 constexpr size_t kCurrentFileMax = 256;
@@ -46,15 +47,34 @@ Result<std::string> read_marker(const std::string& directory) {
   return text && text->starts_with(kMarkerStart) ? std::move(*text) : std::string();
 }
 
+/// Returns the version that follows `words` in the marker; an empty text unless `end` follows it in turn.
+std::string_view version_after(std::string_view marker, std::string_view words, char end) {
+  const size_t at = marker.find(words);
+  if (at == marker.npos) return {};
+  marker.remove_prefix(at + words.size());
+  const size_t size = marker.find_first_not_of("0123456789.");
+  return size != marker.npos && marker[size] == end ? marker.substr(0, size) : std::string_view();
+}
+
 Result<DataLevel> level_in(const std::string& marker, const std::string& directory) {
-  if (marker.empty()) return DataLevel::raised;
-  const size_t end = marker.find_first_not_of("0123456789.", kMarkerStart.size());
-  if (end == std::string::npos || end == kMarkerStart.size() || marker[end] != ',')
-    return fail(store_errors::damaged, directory + "/CURRENT: the data level is unreadable");
-  const std::string name = marker.substr(kMarkerStart.size(), end - kMarkerStart.size());
-  if (const auto level = parse_data_level(name)) return marker.ends_with(kRulesWait) ? DataLevel::raised : *level;
-  return fail(store_errors::newer_version,
-              fmt::format("{0}: the data level is {1}; install posthouse {1} or later", directory, name));
+  if (marker.empty()) return DataLevel::earlier;
+  const std::string_view name = version_after(marker, kMarkerStart, ',');
+  if (name.empty()) return fail(store_errors::damaged, directory + "/CURRENT: the data level is unreadable");
+  const std::optional<DataLevel> formats = parse_data_level(name);
+  if (!formats)
+    return fail(store_errors::newer_version,
+                fmt::format("{0}: the data level is {1}; install posthouse {1} or later", directory, name));
+  const bool is_raised = marker.ends_with(kRulesWait);
+  if (!is_raised) return *formats;
+  return std::min(*formats, parse_data_level(version_after(marker, kLastFinalized, '\n')).value_or(DataLevel::earlier));
+}
+
+std::string marker_of(DataLevel level) {
+  std::string out =
+      fmt::format("{}{}, and older releases cannot open this directory\n", kMarkerStart, level_name(level));
+  if (level >= kPreviousLevel) return out;
+  if (level != DataLevel::earlier) out += fmt::format("{}{}\n", kLastFinalized, release_of(level));
+  return out + kRulesWait;
 }
 
 }  // namespace
@@ -70,8 +90,7 @@ Result<> write_data_level(const std::string& directory, DataLevel level) {
   PosixFiles files;
   files.keep_private(directory);
   const std::string current = directory + "/CURRENT";
-  const std::string marker = fmt::format("{}{}, and older releases cannot open this directory\n{}", kMarkerStart,
-                                         level_name(level), level == DataLevel::raised ? kRulesWait : "");
+  const std::string marker = marker_of(level);
   if (marker != before) {
     if (before.empty()) PH_TRY(prepare_marker(files, directory));
     PH_TRY(write_synced(files, current + ".new", marker));

@@ -4,15 +4,16 @@
 // LevelDB first, which reads the name of its manifest from the file CURRENT. The marker therefore takes the place of
 // that file. One rename changes the level and locks such programs out, also while the store is open.
 //
-//   CURRENT          "CURRENT/ the data level is 0.4.0, and older releases cannot open this directory\n". As a path it
+//   CURRENT          "CURRENT/ the data level is 0.5.0, and older releases cannot open this directory\n". As a path it
 //                    fails with ENOTDIR, and the old program prints it. A missing manifest would count as damage.
-//                    For DataLevel::raised, the line "The rules that delete data wait for finalize.\n" follows
+//                    In a raised directory, two lines follow: "It was last finalized with 0.4.0\n", which
+//                    DataLevel::earlier lacks, and "The rules that delete data wait for finalize.\n"
 //   CURRENT.leveldb  the name of the manifest; LevelEnv redirects LevelDB to it
 //   LOG/, LOG.old    a directory and a file, so that LevelDB can neither rotate nor create its text log, which it does
 //                    before it reads CURRENT. The text log is LOG.leveldb
 //
-// The beginning of the marker, up to the comma, must keep its form in all releases. The previous release ignores the
-// rest.
+// The beginning of the marker, up to the comma, and the last line of a raised directory must keep their form in all
+// releases. By that line, the previous release lets all rules that delete data wait after a rollback.
 #pragma once
 
 #include <string>
@@ -22,7 +23,7 @@
 
 namespace ph::io {
 
-/// Returns DataLevel::raised if the store has a lower level, has no marker, or does not exist. Needs no lock.
+/// Returns DataLevel::earlier if the store has no marker, or does not exist. Needs no lock.
 /// Errors: store.newer_version, store.damaged, store.failed.
 Result<DataLevel> read_data_level(const std::string& directory);
 

@@ -126,7 +126,7 @@ Result<std::unique_ptr<LevelStore>> LevelStore::open_in(const std::string& data_
   PH_ASSIGN(auto store, open(store_directory(data_dir)));
   PH_ASSIGN(const DataLevel level, store->data_level());
   // This program writes no format below the previous level, so the marker must exclude older releases first.
-  if (is_new || level == DataLevel::raised) PH_TRY(store->set_data_level(is_new ? kCurrentLevel : level));
+  if (is_new || level < kPreviousLevel) PH_TRY(store->set_data_level(is_new ? kCurrentLevel : level));
   return store;
 }
 

@@ -23,7 +23,6 @@
 #include "service/agent/agent.h"
 #include "service/broker/broker.h"
 #include "service/events/line_server.h"
-#include "service/events/pause_watch.h"
 #include "service/events/read_secret.h"
 
 namespace ph::node {
@@ -38,7 +37,6 @@ struct Machine {
   std::function<bool()> clock_trusted = [] { return true; };
   /// Changes when the disk of the data directory may have lost its unsynced writes; empty: unknown.
   std::string disk_run{};
-  relay::HostClock host_clock{};       // null, unless this is a virtual machine with a hardware clock
   size_t source_files_max = SIZE_MAX;  // lowers the number of files that the agent tracks
   std::string proxy_variables{};       // a note about those that are set in the environment; empty: none
 };

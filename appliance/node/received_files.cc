@@ -26,7 +26,7 @@ Result<std::unique_ptr<ReceivedFiles>> ReceivedFiles::open(const settings::Setti
     PH_ASSIGN(out->reserve_, storage.reserve_of(options.dir, ports.any_files()));
   }
   port::Files& files = out->strand_ ? out->strand_->files() : ports.files;
-  options.here = {storage.id(), settings.node.name, settings.node.site, &storage.data_level()};
+  options.here = {storage.id(), settings.node.name, settings.node.site};
   options.consumers = &storage.consumers();
   options.data_level = [&storage] { return storage.data_level(); };
   options.reserve = out->reserve_;

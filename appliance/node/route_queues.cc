@@ -5,7 +5,6 @@
 #include "base/hash.h"
 #include "base/limits.h"
 #include "base/log.h"
-#include "base/release_features.h"
 #include "core/settings/inputs.h"
 #include "core/settings/spool_copies.h"
 #include "node/audit_wiring.h"
@@ -226,7 +225,6 @@ Result<std::unique_ptr<spool::ParkingSource>> RouteQueues::open_source(spool::Lo
   options.several_receivers = std::ranges::any_of(settings_.upstreams, [&](const settings::Upstream& upstream) {
     return upstream.name == options.target && upstream.addresses.size() > 1;
   });
-  options.chained = level_has(storage_.data_level(), ReleaseFeature::chained_checkpoints);
   const bool retries = log.name() == admin::retry_log_name(options.route, options.target);
   tally::Book& book = books_->book(retries ? Kind::retries : Kind::spool, log.name(), options.target);
   book.source.log = &books_->book(Kind::log, log.name());

@@ -36,7 +36,7 @@ class Storage {
   static Result<std::unique_ptr<Storage>> open(const settings::Node& settings, const Ports& ports);
 
   const NodeId& id() const { return id_; }
-  const DataLevel& data_level() const { return data_level_; }
+  DataLevel data_level() const { return data_level_; }
   /// Only for Assembly::use_data_level().
   void set_data_level(DataLevel level);
   commit::Committer& committer() const { return *committer_; }

@@ -64,7 +64,6 @@ relay::OutputContext output_context(const settings::Upstream& upstream, const Ta
                            .kafka = ports.kafka,
                            .clock = &context.storage.clock(),
                            .renewed_ids = &renewed_ids,
-                           .level = &context.storage.data_level(),
                            .retained = context.retained,
                            .tap = context.tap};
   for (const RetryQueue& q : context.queues.received())
@@ -137,9 +136,6 @@ Result<std::unique_ptr<Targets>> Targets::open(const TargetsContext& context) {
   out->renewed_ids_ =
       std::make_unique<relay::RenewedIds>(context.storage.id(), context.ports.loop, context.ports.store);
   PH_TRY(out->renewed_ids_->load());
-  if (const relay::HostClock& host_clock = context.ports.machine.host_clock)
-    out->renewed_ids_->watch(host_clock,
-                             [&committer = context.storage.committer()] { committer.after_next_sync([] {}); });
   for (const auto& u : context.settings.upstreams)
     if (u.protocol == settings::Protocol::link) PH_TRY(out->open_link(u, context));
   for (const auto& u : context.settings.upstreams)
@@ -150,7 +146,7 @@ Result<std::unique_ptr<Targets>> Targets::open(const TargetsContext& context) {
 Result<> Targets::open_mqtt(const TargetsContext& context) {
   std::set<uint64_t> ids;
   const settings::Node& node = settings_.node;
-  const envelope::Here here{context.storage.id(), node.name, node.site, &context.storage.data_level()};
+  const envelope::Here here{context.storage.id(), node.name, node.site};
   for (const auto& r : settings_.routes)
     for (const auto& t : r.to) {
       if (t.kind != settings::Target::Kind::mqtt) continue;
@@ -268,7 +264,6 @@ bool Targets::repeats_write(const port::EventSource& source) const {
 }
 
 void Targets::stop() {
-  if (renewed_ids_) renewed_ids_->check_pause();  // the next run cannot notice it
   if (retained_) retained_->stop();
   for (auto& output : outputs_) output->stop();
 }

@@ -1,5 +1,5 @@
 """Appends to source files, and waits for the counters of routes."""
-from harness import previous, readers
+from harness import readers
 from harness.waiting import wait_until
 
 
@@ -37,7 +37,6 @@ def audited(node):
     """Returns the text of an audit whose sums agree. Its exit code must tell whether it lists an open loss."""
     done = node.command("audit", "-c", str(node.config_path))
     assert "on this node, " in done.stdout, done
-    # The previous release exits with 0 after a loss.
-    lost = "data is lost" in done.stdout and previous.LAST.version not in node.command("--version").stdout
+    lost = "data is lost" in done.stdout
     assert done.returncode in ((1, 3) if lost else (0,)), done
     return done.stdout

@@ -3,7 +3,6 @@ import collections
 import json
 
 from harness.appending import alarms
-from harness.levels import OLD
 from harness.waiting import wait_until
 
 
@@ -13,8 +12,7 @@ def audit(nodes):
     assert done.returncode in (0, 1, 3) and done.stdout, done
     report = json.loads(done.stdout)
     assert report["missing"] == sum(row["missing"] for row in report["data"]), report
-    # The previous release has no exit code for "unknown".
-    unknown = report["state"] in ("unknown", "stale") and OLD not in nodes[0].command("--version").stdout
+    unknown = report["state"] in ("unknown", "stale")
     assert done.returncode == (1 if report["missing"] else 3 if unknown else 0), done
     return report
 

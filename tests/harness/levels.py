@@ -2,13 +2,13 @@
 import json
 import subprocess
 
-from harness import previous, senders
+from harness import senders
 from harness.appending import append, wait_lines
 from harness.waiting import wait_until
 import plyvel
 
-OLD, CURRENT = "0.4.0", "0.5.0"  # the level of an upgraded directory, and that of a new or finalized one
-LOWER = previous.LAST.continues  # further levels at which the previous release runs
+OLD, CURRENT = "0.5.0", "0.6.0"  # the level of an upgraded directory, and that of a new or finalized one
+LOWER = ["0.2.0", "0.3.0", "0.4.0"]  # further levels of the directories that a node opens
 
 
 def at_level(node, level):
@@ -140,25 +140,3 @@ class LogTree(Backlog):
 
 
 BACKLOGS = Backlog.__subclasses__()
-
-
-def mask_at_a_relay(tables):
-    tables["route"][0]["filter"] = [{"mask": "secret"}]
-
-
-def escape_of_a_character(tables):
-    tables["route"].insert(0, {"name": "pay", "topics": ["pay"], "to": tables["route"][0]["to"],
-                               "filter": [{"mask": r"\d+\x{20AC}"}]})
-    tables["listener"] = [{"bind": "127.0.0.1:1883"}]
-
-
-def address_with_an_interface(tables):
-    tables["upstream"][0] |= {"addresses": ["[fe80::1%lo]:3706"], "insecure_plain": True}
-
-
-def zstd_for_http(tables):
-    tables["upstream"][0] |= {"protocol": "http", "addresses": ["http://127.0.0.1:8123/"], "compress": "zstd"}
-
-
-# Changes of a relay's tables that the previous release refuses, although it has their keys.
-NEW_USES = [mask_at_a_relay, escape_of_a_character, address_with_an_interface, zstd_for_http]

@@ -6,7 +6,7 @@ import time
 
 HELLO, REFUSE, RESUME, RESUMED, EVENTS, ACK, CREDIT, HOLD, RELEASE, CLOSE, PING, PONG, GOODBYE = range(1, 14)
 LINES = 1
-PARK_FEATURE = 1 << 18  # in the HELLO of each receiver from release 0.4.0 on
+LONG_DELTA_FEATURE = 1 << 26  # in the HELLO of each receiver from release 0.5.0 on
 
 
 def _table():

@@ -194,13 +194,12 @@ class Outputs(Backlog):
 
 class Requests(Backlog):
     """A node whose requests to three servers have failed: a batch of lines with several times, a category with a changed
-    name, and a document whose id the node has renewed, because Elasticsearch knew it."""
-    CONFLICT = {"errors": True, "items": [{"create": {"status": 409, "error": {"type": "version_conflict_engine_exception"}}}]}
+    name, and a document for Elasticsearch."""
     CREATED = {"errors": False, "items": [{"create": {"status": 201}}]}
 
     def __init__(self, *arguments):
         super().__init__(*arguments)
-        self.up, self.conflicts = False, 0
+        self.up = False
         self.web, self.tables, self.search = hooks = [Hook(self.respond, self.net.ports.take()) for _ in range(3)]
         for hook in hooks:
             self.servers.callback(hook.stop)
@@ -219,9 +218,6 @@ class Requests(Backlog):
         return [self.node.data, self.node.source_dir]
 
     def respond(self, request):
-        if "_bulk" in request.path and self.conflicts:
-            self.conflicts -= 1
-            return 200, json.dumps(self.CONFLICT).encode()
         return 200 if self.up else 503, json.dumps(self.CREATED).encode()
 
     def last_requests(self):
@@ -231,20 +227,20 @@ class Requests(Backlog):
 
     @staticmethod
     def common_part(requests):
-        """Release 0.4.0 sends no file in these envelopes, no node in documents, and the members in another order."""
-        def objects(text, absent):
-            return [{name: value for name, value in json.loads(one).items() if name != absent} for one in text.splitlines()]
-        return requests["key"], objects(requests["lines"], "file"), objects(requests["document"], "node")
+        """Returns what release 0.4.0 has sent too. It has no file in these envelopes, no node in documents, and other ids."""
+        def objects(text, *absent):
+            return [{name: value for name, value in json.loads(one).items() if name not in absent} for one in text.splitlines()]
+        return requests["key"], objects(requests["lines"], "file", "id"), objects(requests["document"], "node", "create")
 
     def fill(self):
-        node, self.conflicts = self.node.start(), 1
+        node = self.node.start()
         for count in (1, 2):
             append(self.source, f"line {count}\n")
             time.sleep(1.5)  # the next line gets another time
         for category in ("app.v2", "found"):
             assert senders.post(node, f"/events/{category}", b"first\n").status == 200
-        wait_until(lambda: self.web.requests and self.tables.requests
-                   and len({one.body for one in self.search.requests if "_bulk" in one.path}) == 2, 60, node.log)
+        wait_until(lambda: self.web.requests and self.tables.requests and any("_bulk" in one.path for one in self.search.requests),
+                   60, node.log)
         node.kill(mid_flight=True)
         assert len({json.loads(text)["time"] for text in self.last_requests()["lines"].splitlines()}) == 2, self.last_requests()
         return self.last_requests()
@@ -254,6 +250,8 @@ class Requests(Backlog):
         assert senders.post(node, "/events/app_v2", b"second\n").status == 200
         self.up = True
         wait_total(node, "delivered", 5, 60)
+        if '"file"' in facts["lines"]:
+            assert self.last_requests() == facts
         assert self.common_part(self.last_requests()) == self.common_part(facts)
         tables = {request.body: request.path for request in self.tables.requests}
         assert tables[b"first\n"] == "/?table=app_v2" and tables[b"second\n"].startswith("/?table=app_v2_")

@@ -6,6 +6,7 @@ import json
 
 from harness import kafka, previous, senders
 from harness.appending import audited, wait_total
+from harness.event_ids import without_hash
 from harness.waiting import wait_until
 
 
@@ -49,8 +50,9 @@ def check(net, folder):
         repeated, new = orders(cluster)
         recorded = json.loads((folder / "kafka.json").read_text())
         context = ["posthouse-site", "gw", "posthouse-node", "gw", "posthouse-category", "orders"]
-        if recorded["headers"][2:] == []:  # releases up to 0.4.0 sent only the id
+        if recorded["headers"][2:] == []:  # releases up to 0.4.0 sent only the id, without its hash
             recorded["headers"] += context
+            repeated["headers"][1] = without_hash(repeated["headers"][1])
         assert repeated == recorded and new["payload"] == "new"
         assert node.total("maybe_duplicate") == 1
         audited(node)

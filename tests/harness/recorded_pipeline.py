@@ -32,13 +32,12 @@ def text_of(event):
     return event["payload"][member] if member else event["payload"]
 
 
-def check_stored(far, steps, addressed=()):
+def check_stored(far, steps):
     """Checks that a receiver has exactly the events of these steps, with their origin."""
     for category in CATEGORIES:
         events = [json.loads(line) for line in wait_lines(far, category, len(steps), 60)]
         assert [text_of(event) for event in events] == masked(steps), (category, events)
-        files = [None, "peer:127.0.0.1"] if category in addressed else [None if category in INPUTS else str(LOG)]
-        assert {(event["node"], event.get("file")) for event in events} == {("edge", file) for file in files}
+        assert {(event["node"], event.get("file")) for event in events} == {("edge", None if category in INPUTS else str(LOG))}
 
 
 def append_log(*texts):
@@ -136,7 +135,7 @@ def add(net, program, source, folder):
         previous.pack(folder / "pipeline.tar.xz", net.folder, [far.data, relay.data, edge.data, far.events_dir, LOG.parent])
 
 
-def check(net, program, folder, addressed=()):
+def check(net, program, folder):
     """The edge starts without filters, so only the stored conversion can mask the lines that were in flight."""
     facts = json.loads((folder / "pipeline.json").read_text())
     steps = range(facts.get("steps", len(STEPS)))
@@ -146,7 +145,7 @@ def check(net, program, folder, addressed=()):
         assert all(pipeline.post(step) for step in steps)
         wait_total(edge, "delivered", len(CATEGORIES) * len(steps))
         relay.wait_idle()
-        check_stored(far, steps, addressed)
+        check_stored(far, steps)
         assert edge.route("all")["dropped_filter"] == 2 * len(steps)
         assert edge.route("all")["duplicate"] == 0, "the agent has continued at its cursor"
         append_log("DEBUG")

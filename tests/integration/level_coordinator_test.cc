@@ -98,7 +98,7 @@ TEST_F(ClusterLevels, a_new_node_takes_the_previous_level_from_a_member_with_a_l
   const Member& a = add("a", kCurrentLevel);
   Member& old = add("old", kPreviousLevel);
   old.calls->serve("upgrade.level", [](const std::string&, ByteView, port::Peers::Respond respond) {
-    respond(peer::pack(MemberState{.node = "old", .level = "0.3.0", .program_level = "0.4.0"}));
+    respond(peer::pack(MemberState{.node = "old", .level = "0.4.0", .program_level = "0.5.0"}));
   });
   meet();
   EXPECT_EQ(a.stored, kPreviousLevel);

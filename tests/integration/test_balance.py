@@ -276,7 +276,7 @@ def test_l2_who_is_dropped_behind_hello_backs_off(net):
             connection.settimeout(5)
             with contextlib.suppress(OSError):
                 connection.recv(4096)  # its HELLO
-                connection.sendall(link.hello(name="far", target="", features=link.PARK_FEATURE))
+                connection.sendall(link.hello(name="far", target="", features=link.LONG_DELTA_FEATURE))
                 connection.recv(4096)  # RESUME
             connection.close()
     thread = threading.Thread(target=slam, daemon=True)

@@ -48,8 +48,11 @@ def test_a_start_raises_a_lower_level_and_only_the_rules_that_delete_data_wait_f
     assert json.loads(wait_lines(far, "app", 1)[0])["node"] == "edge", "the formats of the previous level are in use"
     assert relay.restart().request("POST", "/upgrade/finalize", {"dry_run": True}).status == 400
     waiting, text = relay.status()["awaiting_finalize"], relay.command("status", "--config", relay.config_path).stdout
-    for words in ("1/32 of the inodes", "when inodes run short", "when disk space runs short", "sessions are evicted"):
-        assert any(words in rule and rule in text for rule in waiting) == (level != OLD), words
+    since = {"0.4.0": ("1/32 of the inodes", "when inodes run short", "when disk space runs short", "sessions are evicted"),
+             "0.5.0": ("unconfirmed chunks", "also count the context")}
+    for release, rules in since.items():
+        for words in rules:
+            assert any(words in rule and rule in text for rule in waiting) == (level < release), words
     assert f"data level: {OLD}" in text and obstacles(relay, OLD) == []
     finalize(relay)
     finalize(relay)

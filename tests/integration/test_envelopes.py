@@ -34,7 +34,6 @@ def test_the_origin_passes_a_relay_without_a_setting(net):
     assert len({event["id"] for event in got}) == 6
     assert {(event["site"], event["node_id"], event["category"]) for event in got} == {("ams", edge.status()["node_id"], "app")}
     assert {(event.get("node"), event.get("file")) for event in got} == {("edge", str(edge.source_dir / "app/1.log"))}
-    assert edge.status()["upstreams"][0]["receivers"][0]["stripped_batches"] == 0
 
 
 def test_events_from_the_network_have_their_origin_after_crashes_of_both_nodes(net):

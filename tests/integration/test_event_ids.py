@@ -10,7 +10,6 @@ from harness import readers, s3
 from harness.appending import alarms, append, text_of, wait_total
 from harness.client import Session
 from harness.event_ids import later_id
-from harness.levels import as_upgraded, finalize
 from harness.link import crc32c
 from harness.opensearch_mock import MockOpenSearch
 from harness.output_servers import SERVERS, line
@@ -142,19 +141,15 @@ def test_an_edge_and_its_relay_are_restored_together(net):
     assert "events_missing" not in alarms(dc)
 
 
-FINALIZED = pytest.mark.parametrize("finalized", [True, False], ids=["finalized", "upgraded"])
-
-
-@FINALIZED
 @pytest.mark.parametrize("envelope", [False, True])
-def test_the_lines_of_a_resumed_process_reach_an_index_that_has_their_ids(net, request, envelope, finalized):
+def test_the_lines_of_a_resumed_process_reach_an_index_that_has_their_ids(net, request, envelope):
     """No test can restore the memory of a process. So the server gets the documents that its forgotten future has sent."""
     server = MockOpenSearch(2**24)
     request.addfinalizer(server.end)
     keys = {"protocol": "http", "format": "elasticsearch", "addresses": [server.url + "/logs/_bulk"],
             "envelope": envelope, "batch_interval": "50ms"}
     edge = net.node("edge", agent=ONE_FILE, upstreams={"out": keys}, routes=[{"name": "all", "to": ["out"]}])
-    s3.upload((edge if finalized else as_upgraded(edge)).start(), "old")
+    s3.upload(edge.start(), "old")
     documents = server.stored["logs"].documents
     (first,) = documents
     documents.update({later_id(first, 4 * number, "was"): {"message": "was"} for number in range(1, 101)})
@@ -175,15 +170,14 @@ def test_an_event_that_takes_two_upstreams_to_one_index_keeps_its_id(net, index)
     wait_documents(index, sent)
 
 
-@FINALIZED
 @pytest.mark.parametrize("days", [0, 1], ids=["same-day", "next-day"])
-def test_the_lines_of_a_resumed_process_get_other_ids_in_a_bucket(net, fake_s3, clock, days, finalized):
+def test_the_lines_of_a_resumed_process_get_other_ids_in_a_bucket(net, fake_s3, clock, days):
     """The bucket gets the object that the forgotten future of the process has uploaded."""
     server = fake_s3.server
     clock.set(f"-{days}d")
     server.offset = -86400 * days
     node = fake_s3.writer(compress="none")
-    (node if finalized else as_upgraded(node)).launch(**clock.environment, NO_FAKE_STAT="1").wait_ready()
+    node.launch(**clock.environment, NO_FAKE_STAT="1").wait_ready()
     s3.upload(node, "old")
     ((key, first),) = server.objects.items()
     forgotten = {**json.loads(first.body), "payload": "one"}
@@ -201,20 +195,17 @@ def hash_in(identity):
     return identity.split("-")[3:]
 
 
-def test_ids_end_with_the_hash_of_the_masked_event_from_finalize_on(net, request, tmp_path):
+def test_ids_end_with_the_hash_of_the_masked_event(net, request, tmp_path):
     server = MockOpenSearch(2**24)
     request.addfinalizer(server.end)
     keys = {"protocol": "http", "format": "elasticsearch", "addresses": [server.url + "/logs/_bulk"]}
     edge = net.node("edge", agent=ONE_FILE, upstreams={"out": keys},
                     receiver={"dir": tmp_path / "events", "category": [{"match": ["*"], "envelope": True}]},
                     routes=[{"name": "all", "to": ["out", "files"], "filter": [{"mask": "secret"}]}])
-    s3.upload(as_upgraded(edge).start(), "early", category="a")
-    edge.wait_idle()
-    finalize(edge)
-    s3.upload(edge, "a secret", category="a")
+    s3.upload(edge.start(), "a secret", category="a")
     edge.wait_idle()
     envelopes = [json.loads(text) for text in readers.lines(tmp_path / "events", "a")]
-    assert [hash_in(one["id"]) for one in envelopes] == [[], [f"{crc32c(b'a ***'):08x}"]]
+    assert [hash_in(one["id"]) for one in envelopes] == [[f"{crc32c(b'a ***'):08x}"]]
     assert list(server.stored["logs"].documents) == [one["id"] for one in envelopes]
 
 

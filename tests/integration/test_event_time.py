@@ -103,7 +103,7 @@ def test_an_event_has_one_position_at_nodes_of_both_levels(net, log):
     edge.wait_idle()
     relay.wait_idle()
     assert pairs(old, 500) == pairs(new, 500)
-    assert [event["id"] for event in events(old, 500)] == [event["id"].rpartition("-")[0] for event in events(new, 500)]
+    assert [event["id"] for event in events(old, 500)] == [event["id"] for event in events(new, 500)]
     finalize(old)
     append(log, record(1, "late"))
     assert pairs(old, 501)[500:] == [(time_of(1), "late")]

@@ -1,6 +1,5 @@
 """Upgrade, rollback and links with the real program of the previous release (appliance/store/docs/disk_formats.md)."""
 import itertools
-import re
 import subprocess
 import sys
 
@@ -43,19 +42,20 @@ def test_the_data_of_both_programs_survive_a_rollback(net, program, old):
         site.fill(old)
         status = site.add(program)
         assert status["data_level"] == levels.OLD
-        assert not [rule for rule in status["awaiting_finalize"] if re.search("inodes|oldest chunks|evicted", rule)]
+        assert status["awaiting_finalize"] == []
         site.check(old)
 
 
-@pytest.mark.parametrize("level", levels.LOWER)
+@pytest.mark.parametrize("level", previous.LAST.continues)
 def test_a_rollback_loses_nothing_of_a_directory_that_had_a_lower_level(net, program, old, level):
     """The directories get data of the release of that level, of the old program, of the new one, and of the old one again."""
     with recorded_site.site(net) as site:
         site.load(previous.continued(previous.LAST, level).recordings)
         waiting = site.add(program)["awaiting_finalize"]
-        assert site.add(old)["data_level"] == levels.OLD
-        assert site.add(program)["awaiting_finalize"] == waiting, "a rollback is no consent to the rules that delete data"
-        assert any("oldest chunks" in rule for rule in waiting)
+        after_rollback = site.add(old)["awaiting_finalize"]
+        again = site.add(program)["awaiting_finalize"]
+        assert any("unconfirmed chunks" in rule for rule in waiting)
+        assert set(waiting) <= set(after_rollback) & set(again), "a rollback is no consent to the rules that delete data"
         site.check(old)
 
 
@@ -65,8 +65,7 @@ def test_a_rollback_loses_no_event_of_inputs_and_log_trees(program, old, tmp_pat
     with previous.neutral_net(program, tmp_path / "new") as net:
         recorded_pipeline.add(net, net.program, previous.LAST.recordings, tmp_path)
     with previous.neutral_net(program, tmp_path / "old") as net:
-        # 0.4.0 shows the sender's address of an event that waited at the rollback as its file (CHANGELOG.md).
-        recorded_pipeline.check(net, old, tmp_path, addressed=["http", "otlp"])
+        recorded_pipeline.check(net, old, tmp_path)
 
 
 @pytest.mark.parametrize("ack_before", ["local", "far"])

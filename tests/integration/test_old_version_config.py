@@ -46,14 +46,3 @@ def test_a_rollback_keeps_rules_and_routes_of_the_new_version(updated, old, net)
     assert updated.file.read_text() == text
     assert connect(updated, "client", durable=False).subscribe("secret/1") == [NOT_AUTHORIZED]
     assert stored_numbers(far.start(), "pay", 5) == list(range(5))
-
-
-def test_a_rollback_keeps_the_rules_that_follow_a_new_key(updated, old, program):
-    tokens = {"jwt": {"secret": "s" * 32, "no_audience": True}}
-    apply(updated, broker=tokens)
-    newer = apply(updated, broker={**tokens, **RULE})
-    boot(updated, old)
-    assert "no_audience" not in updated.file.read_text()
-    assert connect(updated, "client", durable=False).subscribe("secret/1") == [NOT_AUTHORIZED]
-    boot(updated, program)
-    assert updated.file.read_text() == newer

@@ -1,11 +1,11 @@
-"""The previous release opens a data directory with the context of chunks, and its own chunks are read without one."""
+"""Both releases read the chunks of the other one with their context."""
 import json
 
 from harness import previous
 from harness.consuming import output, store
 
 
-def test_a_rollback_keeps_all_lines_and_the_context_of_earlier_ones(net, program):
+def test_a_rollback_keeps_all_lines_and_their_context(net, program):
     old = previous.LAST.program(program)
     node = net.node("dc", agent={}, receiver={}, routes=[{"name": "all", "to": ["files"]}])
     written = b""
@@ -18,4 +18,4 @@ def test_a_rollback_keeps_all_lines_and_the_context_of_earlier_ones(net, program
         node.stop()
     node.start()
     objects = map(json.loads, output(node, "search", "--json").splitlines())
-    assert [(one["payload"], one.get("site")) for one in objects] == [("0", None), ("1", "dc"), ("2", None), ("3", "dc")]
+    assert [(one["payload"], one.get("site")) for one in objects] == [(text, "dc") for text in "0123"]

@@ -36,7 +36,7 @@ def test_gateways_of_both_versions_enrol_take_a_plan_and_deliver(shops, program,
     wait_until(lambda: {name: row["version"] for name, row in fleet.gateways(manager).items()} == versions, 60, step=0.2)
 
 
-def test_devices_pass_an_old_relay_and_an_old_gateway_admits_no_more(shops, old):
+def test_devices_pass_an_old_relay_and_survive_a_rollback(shops, old):
     shops.add_manager().start()
     relay, devices = shops.add_relay(), Devices(shops)
     relay.program = old
@@ -54,7 +54,7 @@ def test_devices_pass_an_old_relay_and_an_old_gateway_admits_no_more(shops, old)
     assert admitted() == ["press", "till"]
     shop.program = old
     shop.restart()
-    assert admitted() == ["till"]
+    assert admitted() == ["press", "till"]
 
 
 def test_a_manager_keeps_its_fleet_over_an_upgrade_and_a_rollback(shops, program, old):

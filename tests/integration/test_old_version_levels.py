@@ -51,13 +51,3 @@ def test_the_old_program_delivers_a_backlog_of_envelopes_to_kafka(net, old, requ
     server.set_up(True)
     node.wait_idle(60, flush=False)
     assert [(event["payload"], event["node"]) for event in map(json.loads, server.values("app"))] == [(1, "gw"), (2, "gw")]
-
-
-@pytest.mark.parametrize("change", levels.NEW_USES)
-def test_the_release_refuses_a_new_use_of_an_old_key(net, program, change):
-    node = net.relay("relay", [net.receiver()])
-    change(node.tables)
-    node.write_config()
-    assert node.command("config", "check", str(node.config_path)).returncode == 0
-    node.program = previous.LAST.program(program)
-    assert node.command("config", "check", str(node.config_path)).returncode == 2

@@ -13,8 +13,8 @@ from harness.appending import alarms
 from harness.recorded_site import messages_of, numbers, publish, resume, subscribe
 from harness.waiting import eventually
 
-LINK_FEATURES = (1 << 17) - 1 & ~0b1100  # those of a receiver of 0.3.0
-CLUSTER_FEATURES = 1 | 2
+LINK_FEATURES = (1 << 20) - 1 & ~0b1100  # those of a receiver of 0.4.0
+CLUSTER_FEATURES = 1 | 2 | 32 | 64 | 128  # the same as in 0.5.0
 
 
 class OldNode(socketserver.ThreadingTCPServer):
@@ -44,7 +44,7 @@ class OldNode(socketserver.ThreadingTCPServer):
 
 
 def cluster_hello(node, to, cluster):
-    names = b"".join(map(link.sized, (cluster, node.name, to.name, "0.3.0")))
+    names = b"".join(map(link.sized, (cluster, node.name, to.name, "0.4.0")))
     return link.frame(link.HELLO, struct.pack("<HH", 1, 1) + link.varint(CLUSTER_FEATURES) + bytes(2) + names + os.urandom(24)
                       + link.varint(1) + struct.pack("<Hq", node.ports["messages"], int(time.time() * 1000)))
 
@@ -52,7 +52,7 @@ def cluster_hello(node, to, cluster):
 def test_events_wait_until_an_old_receiver_is_upgraded(net):
     far = net.receiver()
     edge = net.edge("edge", [far])
-    step = "the receiver 'far' runs a release before 0.4.0; upgrade it to 0.4.0 and finalize it"
+    step = "the receiver 'far' runs a release before 0.5.0; upgrade it to 0.5.0"
     with OldNode(far.link_port, link.hello(name="far", target="", features=LINK_FEATURES)) as old:
         edge.start()
         writers.append_lines(edge.source_dir / "clicks/1.log", "edge", 0, 100)
@@ -79,7 +79,7 @@ def test_messages_wait_until_an_old_cluster_peer_is_upgraded(make_cluster):
     subscribe(b, "reader", "orders")
     cluster.wait_agreed()
     b.stop()
-    step = "node b runs release 0.3.0, and node a needs 0.4.0 or later; upgrade it to 0.4.0"
+    step = "node b runs release 0.4.0, and node a needs 0.5.0 or later; upgrade it to 0.5.0"
     with OldNode(b.ports["metadata"], cluster_hello(b, a, "plant"), b.tables["tls"]) as old:
         @eventually(seconds=60)
         def _():

@@ -21,16 +21,6 @@ def test_a_rollback_goes_only_one_release_back_and_only_until_finalizing(net, le
     assert [obstacles(node, version) for version in (level, OLD, CURRENT)] == [["data_level"], ["data_level"], []]
 
 
-@pytest.mark.parametrize("change", levels.NEW_USES)
-def test_a_new_use_of_an_old_key_prevents_a_rollback(net, change):
-    """test_old_version_levels.py shows that the previous release refuses it."""
-    node = as_upgraded(net.relay("relay", [net.receiver()]))
-    assert check_rollback(node, OLD)["possible"]
-    change(node.tables)
-    node.write_config()
-    assert not check_rollback(node, OLD)["possible"]
-
-
 def test_data_that_cannot_be_read_is_no_permission(net):
     node = as_upgraded(net.receiver())
     (node.data / "store/CURRENT").unlink()
@@ -40,7 +30,7 @@ def test_data_that_cannot_be_read_is_no_permission(net):
 
 def test_the_check_refuses_unknown_versions_and_a_directory_without_data(net):
     node = net.receiver()
-    for version in ("v0.4.0", "0.4", "0.40", "e8a94874"):
+    for version in ("v0.5.0", "0.5", "0.50", "cb9b770a"):
         done = upgrade(node, "check-rollback", version)
         assert done.returncode == 2 and version in done.stderr
     done = upgrade(node, "check-rollback", OLD)

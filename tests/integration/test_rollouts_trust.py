@@ -66,7 +66,7 @@ def taken_over(shops, request):
     shops.start_agent(gateway)
     files = [gateway.config_path, gateway.tables["tls"]["ca"], *managed.files_of(gateway).values()]
     before = [file.read_bytes() for file in files]
-    with Impostor(shops.manager, getattr(request, "param", TAKES_REQUESTS | link.PARK_FEATURE)) as impostor:
+    with Impostor(shops.manager, getattr(request, "param", TAKES_REQUESTS | link.LONG_DELTA_FEATURE)) as impostor:
         threading.Thread(target=impostor.serve_forever, daemon=True).start()
         yield gateway, impostor, old
         impostor.shutdown()
@@ -95,7 +95,7 @@ def test_a_changed_old_or_foreign_plan_raises_an_alarm(shops, net, taken_over):
 @pytest.mark.parametrize("taken_over", [TAKES_REQUESTS], indirect=True)
 def test_a_gateway_gets_its_plan_from_a_receiver_that_is_too_old_for_its_events(taken_over):
     gateway, impostor, (serial, old) = taken_over
-    wait_alarm(gateway, "upstream_unreachable", "runs a release before 0.4.0")
+    wait_alarm(gateway, "upstream_unreachable", "runs a release before 0.5.0")
     impostor.offer(serial + 1_000_000, old)
     wait_alarm(gateway, "fleet_plan_failed", "is not newer")  # so it has asked for the plan, and has read it
 

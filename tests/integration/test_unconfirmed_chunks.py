@@ -67,7 +67,7 @@ def test_senders_wait_for_a_consumer_within_the_limits(abandoned):
 
 @needs_root
 def test_the_deletion_waits_for_finalizing_and_is_previewed(abandoned):
-    node = abandoned(prepare=lambda node: levels.at_level(node, levels.OLD), retain_size="4MiB")
+    node = abandoned(prepare=lambda node: levels.at_level(node, "0.4.0"), retain_size="4MiB")
     wait_until(lambda: "disk_full" in alarms(node), 70, node.status)
     wait_until(lambda: "so it deletes about" in levels.upgrade(node, "finalize", "--dry-run").stdout, 70, node.status, step=1)
     assert row_of(node, "slow")["missed_bytes"] == 0  # once

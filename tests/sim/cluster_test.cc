@@ -904,7 +904,7 @@ TEST_F(FailoverScenario, messages_in_transit_reach_the_session_once) {
 }
 
 TEST_F(FailoverScenario, node_of_a_release_below_the_data_level_gets_no_copy) {
-  begin({.replicas = 1, .versions = {{1, "0.4.0"}}});  // by its name, n1 would be the replica of n0
+  begin({.replicas = 1, .versions = {{1, "0.5.0"}}});  // by its name, n1 would be the replica of n0
   EXPECT_EQ(sim_->replication(0).replicas, std::vector<std::string>{"n2"});
   send(10);
   sim_->inject(NodeFault::kill, 0, 1h);
@@ -916,7 +916,7 @@ TEST_F(FailoverScenario, node_of_a_release_below_the_data_level_gets_no_copy) {
   EXPECT_EQ(received(*subscriber_), 20u);
   sim_->set_member(0, false);
   wait(5s);
-  EXPECT_EQ(sim_->replication(2).trouble, "n1 runs release 0.4.0, which cannot read a copy; update it");
+  EXPECT_EQ(sim_->replication(2).trouble, "n1 runs release 0.5.0, which cannot read a copy; update it");
 }
 
 TEST_F(FailoverScenario, messages_that_an_isolated_node_keeps_outlast_its_failover) {

@@ -346,7 +346,6 @@ Result<> Node::open(Running& r) {
                               .segment_bytes = options_.segment_bytes,
                               .clock_trusted = options_.clock_trusted,
                               .disk_run = "boot-" + std::to_string(boot_),
-                              .host_clock = options_.host_clock,
                               .source_files_max = options_.source_files_max};
   node::BrokerPorts broker;
   broker.version = options_.version;

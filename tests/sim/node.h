@@ -22,7 +22,6 @@
 #include "service/agent/agent.h"
 #include "service/broker/broker.h"
 #include "service/cluster/status.h"
-#include "service/events/pause_watch.h"
 #include "service/link/intake.h"
 #include "service/replica/status.h"
 #include "sim/network.h"
@@ -53,7 +52,7 @@ struct NodeOptions {
   std::string config;  // TOML
   /// Sets values that the configuration refuses because they are too small for real use.
   std::function<void(settings::Settings&)> adjust;
-  std::string version{};  // that the node reports to its cluster
+  std::string version{level_name(kCurrentLevel)};  // that the node reports to its cluster
   uint64_t segment_bytes = 64 * 1024;
   double disk_stall_chance = 0.01;  // see Disk
   /// How long a dead process stays dead; nullopt: until start().
@@ -63,7 +62,6 @@ struct NodeOptions {
   std::function<void(Crash)> on_crash;
   /// Returns whether a time server confirms the wall clock.
   std::function<bool()> clock_trusted = [] { return true; };
-  relay::HostClock host_clock{};
   /// Runs at each start, before the broker starts.
   std::function<void(node::Assembly&, Loop&)> on_open;
   size_t source_files_max = SIZE_MAX;

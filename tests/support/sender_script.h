@@ -130,8 +130,7 @@ class SenderScript {
     take();
     return sent_;
   }
-  uint64_t features =  // of the next HELLO
-      link::features::strict | link::features::origin | link::features::line_table | link::features::details;
+  uint64_t features = link::features::strict;  // of the next HELLO
   bool durable_at_once = true;
   bool takes_back = false;                                     // as a source of files does
   std::map<std::pair<uint64_t, uint64_t>, uint64_t> attempts;  // strict: the latest of each range that was sent

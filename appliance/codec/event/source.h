@@ -1,6 +1,6 @@
 // Source: where an event came from within its origin node: a file, the address of a sender, or an MQTT client. Pure.
 //
-// Block::file has it as one text, so that release 0.4.0 stores and forwards it. That release shows it as a path.
+// Block::file has it as one text, so that a block needs no further member.
 //   PATH                        a source file. A path is absolute, or cut to kFileMax bytes
 //   peer:ADDRESS                the sender of an HTTP, OTLP or LSD request
 //   mqtt:SIZE:USER:CLIENT_ID    a publisher; SIZE is the number of bytes of USER, in decimal

@@ -59,9 +59,9 @@ struct Checkpoint {
   bool operator==(const Checkpoint&) const = default;
 };
 
-/// A sender needs a receiver of release 0.4.0 or later (service/link/handshake.h). It does not test the bits that each
-/// of those sets, but senders of earlier releases do, so a receiver still sends them. `origin`, `line_table` and
-/// `details` can be missing at a receiver of 0.4.0 that is not finalized. A proxy that records frames hides `delta`.
+/// A sender needs a receiver of release 0.5.0 or later (service/link/handshake.h). It does not test the bits that each
+/// of those sets, but senders of earlier releases do, so a receiver still sends them. A proxy that records frames hides
+/// `delta`.
 namespace features {
 inline constexpr uint64_t zstd = 1;              // the node accepts EVENTS with codecs::zstd
 inline constexpr uint64_t strict = 1 << 1;       // EVENTS.attempt, ACK.staged, RESUMED.staged, DECIDE
@@ -168,8 +168,7 @@ struct Events {
   uint64_t far = 0;
   uint64_t attempt = 0;     // not 0: stage the batch under this number, which the sender uses once per stream
   Checkpoint checkpoint{};  // the latest one of the stream; it may lie behind this frame
-  // With `wants_far`: nobody waits for ACK.far of this or an earlier position, which only frees spare copies. Release
-  // 0.4.0 ignores it, and treats the events as with ack = "far".
+  // With `wants_far`: nobody waits for ACK.far of this or an earlier position, which only frees spare copies.
   bool spare = false;
 };
 struct Ack {
@@ -179,7 +178,7 @@ struct Ack {
   uint64_t duplicates = 0;       // events in `accepted` that the receiver already had
   std::vector<Reject> rejects;   // permanent; also listed in accepted
   std::vector<uint64_t> staged;  // attempts: durable here, not published
-  std::vector<Span> dead{};      // a part of `far` that has become dead letters here. Release 0.4.0 ignores it
+  std::vector<Span> dead{};      // a part of `far` that has become dead letters here
   bool operator==(const Ack&) const = default;
 };
 /// Total bytes of EVENTS frames (header and body, uncompressed) that the sender may send on this connection, at least 8

@@ -31,7 +31,7 @@ inline constexpr uint16_t kProtocolVersion = 1;
 inline constexpr size_t kFrameBodyMax = 64 * 1024 - frame_head::kSize;
 inline constexpr size_t kFrameTextMax = 512;  // longer texts are cut when written, and refused when read
 inline constexpr uint8_t kRoleCore = 0;
-/// The feature bits of release 0.4.0. Each HELLO has all, or that release would take this node for an earlier one.
+/// The feature bits that release 0.5.0 requires of each HELLO.
 inline constexpr uint64_t kFeatures = 1 | 2 | 32 | 64 | 128;
 
 inline constexpr ErrorCode kBadFrame{"peer.bad_frame"};

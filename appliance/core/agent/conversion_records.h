@@ -6,7 +6,7 @@
 //   a/r/ <8 generation id>     reading, version 1. A generation without this record has LineRules{}
 //     u8 version; sized path; u64 id of the rules; u8 1 if the pins are complete; varint number of pins, each: sized
 //     target, varint until, u64 id of its rules.
-//     FileFacts have the form of a last pin, which release 0.4.0 ignores because no target has its name: a zero byte
+//     FileFacts have the form of a last pin, with a name that no target has: a zero byte
 //     and the fields in place of the target, old_end, and old_time_ns
 #pragma once
 

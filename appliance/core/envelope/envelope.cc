@@ -10,7 +10,6 @@
 #include "base/base64.h"
 #include "base/coding.h"
 #include "base/json_text.h"
-#include "base/release_features.h"
 #include "codec/event/event_time.h"
 #include "codec/event/line_table.h"
 #include "codec/event/original_text.h"
@@ -64,18 +63,13 @@ uint32_t hash_of(const event::Block& block, const EventFacts& one) {
 
 }  // namespace
 
-bool Here::hashes_ids() const {
-  return level_has(*level, ReleaseFeature::hashed_ids);
-}
-
 void append_id_prefix(std::string& out, const event::Block& block) {
   append_hex(out.append(block.id.origin.hex()).append("-"), block.id.stream.value);
   out.push_back('-');
 }
 
-void append_id_rest(std::string& out, const event::Block& block, const EventFacts& one, bool hashed) {
+void append_id_rest(std::string& out, const event::Block& block, const EventFacts& one) {
   append_hex(out, one.position);
-  if (!hashed) return;
   // The bit above the hash keeps its leading zeros, and its digit becomes the dash.
   append_hex(out, uint64_t{1} << 32 | hash_of(block, one));
   out[out.size() - kIdHashBytes] = '-';
@@ -120,9 +114,7 @@ void append_properties(std::string& out, ByteView encoded) {
 }
 
 Envelope::Envelope(const event::Block& block, const Here& here, WallTime time, ByteView site)
-    : block_(block),
-      hashed_(here.hashes_ids()),
-      here_{here.id, here.node, site.empty() ? here.site : std::string(site)} {
+    : block_(block), here_{here.id, here.node, site.empty() ? here.site : std::string(site)} {
   head_.append("{\"time\":\"").append(to_rfc3339(time)).push_back('"');
   append_member(tail_, "node_id", block.id.origin.hex());
   if (block.kind == event::BlockKind::message) {
@@ -142,7 +134,7 @@ void Envelope::append(std::string& out, size_t offset) const {
   const ByteView context = context_.of(block_, here_, fields, [](std::string& text, const Context& parts) {
     append_json_context(text, parts, &PartRow::envelope);
   });
-  append_id_rest(out.append(head_).append(context).append(tail_), block_, {position, payload, time}, hashed_);
+  append_id_rest(out.append(head_).append(context).append(tail_), block_, {position, payload, time});
   if (time) event::append_time(out.append(R"(","event_time":")"), *time);
   out.push_back('"');
   append_payload(out, payload);

@@ -6,7 +6,7 @@
 // little-endian:
 //   a line      its original text without the newline; then its own time in nanoseconds, if it has one
 //   a message   its payload, its topic, and the milliseconds of its acceptance
-// The time at which a line was first seen is no part, because a crash can change it. Release 0.4.0 has no hash.
+// The time at which a line was first seen is no part, because a crash can change it.
 #pragma once
 
 #include <cstdint>
@@ -14,7 +14,6 @@
 #include <string>
 
 #include "base/bytes.h"
-#include "base/data_level.h"
 #include "codec/event/block.h"
 #include "core/envelope/context.h"
 
@@ -25,12 +24,6 @@ struct Here {
   NodeId id;
   std::string node;
   std::string site;
-  const DataLevel* level = &kCurrentLevel;  // `upgrade finalize` changes it, on the event plane's loop
-
-  /// Returns true if ids end with a hash.
-  bool hashes_ids() const;
-  /// Returns a copy whose ids keep their present form, for use at a later time or on another thread.
-  Here pinned() const { return {id, node, site, hashes_ids() ? &kCurrentLevel : &kPreviousLevel}; }
 };
 
 /// Returns the site where the events of a block entered.
@@ -54,8 +47,8 @@ struct EventFacts {
 
 /// Appends the beginning of the id, which the events of a block share.
 void append_id_prefix(std::string& out, const event::Block& block);
-/// Appends the rest of the id. The same event has the same one at all outputs, and at all nodes of one data level.
-void append_id_rest(std::string& out, const event::Block& block, const EventFacts& one, bool hashed);
+/// Appends the rest of the id. The same event has the same one at all outputs, and at all nodes.
+void append_id_rest(std::string& out, const event::Block& block, const EventFacts& one);
 
 /// Appends the member "properties" with a comma before it, if the encoded MQTT properties have any.
 void append_properties(std::string& out, ByteView encoded);
@@ -74,7 +67,6 @@ class Envelope {
 
  private:
   const event::Block& block_;
-  const bool hashed_;
   const Here here_;
   std::string head_;             // the members before the context
   std::string tail_;             // those behind it that all events share

@@ -158,7 +158,7 @@ struct PieceRequest {
   std::string digest;
   uint64_t offset = 0;
   bool damaged = false;  // earlier pieces were wrong, so relays drop their copy
-  uint64_t bytes = 0;    // of a piece of a small update. 0: the file is read in order. Release 0.4.0 ignores it
+  uint64_t bytes = 0;    // of a piece of a small update. 0: the file is read in order
   PH_FIELDS(digest, offset, damaged, peer::kMayEnd, bytes)
 
   uint64_t update_bytes() const { return bytes == 0 || bytes > kUpdatePiece ? kUpdatePiece : bytes; }

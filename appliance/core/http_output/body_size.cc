@@ -107,7 +107,6 @@ class Sum {
         here_(options.here()),
         loki_(options.format == Format::loki),
         otlp_(options.format == Format::otlp),
-        id_hash_(envelope::Here{.level = options.level}.hashes_ids() ? envelope::kIdHashBytes : 0),
         growth_(loki_ && options.envelopes ? kEscapedTwice : kEscaped) {}
 
   void add(const Piece& piece) {
@@ -142,10 +141,12 @@ class Sum {
 
   /// Returns the size of an event without its text and context.
   size_t rest_of(const event::Block& block) const {
-    if (otlp_) return kRecordRest + id_hash_;
-    size_t size = loki_ ? kLokiEntryRest : options_.format == Format::elasticsearch ? kDocumentRest + id_hash_ : 0;
+    if (otlp_) return kRecordRest + envelope::kIdHashBytes;
+    size_t size = loki_                                      ? kLokiEntryRest
+                  : options_.format == Format::elasticsearch ? kDocumentRest + envelope::kIdHashBytes
+                                                             : 0;
     if (!options_.envelopes) return size;
-    size += kEnvelopeRest + id_hash_ + (loki_ ? kQuotesOfEnvelope : 0);
+    size += kEnvelopeRest + envelope::kIdHashBytes + (loki_ ? kQuotesOfEnvelope : 0);
     if (block.kind == event::BlockKind::message) size += kMessageRest;
     return block.properties.empty() ? size : size + kPropertiesRest + 2 * size_of(block.properties);
   }
@@ -186,7 +187,6 @@ class Sum {
   const envelope::Here here_;
   const bool loki_;
   const bool otlp_;
-  const size_t id_hash_;
   const Growth& growth_;
   const event::Block* block_ = nullptr;  // of the previous event, like the next three members
   const char* fields_ = nullptr;

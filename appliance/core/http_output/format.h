@@ -34,11 +34,8 @@ struct BodyOptions {
   bool envelopes = false;
   std::vector<std::string> fields{};        // loki: further parts of the context that are labels
   std::vector<std::string> otlp_records{};  // otlp: masks of the categories whose events are records without a mark
-  /// Returns the stream in the ids of a block. Null: its own.
-  std::function<StreamId(const event::Block&)> stream_of{};
-  const DataLevel* level = &kCurrentLevel;  // see envelope::Here
 
-  envelope::Here here() const { return {self, node, site, level}; }
+  envelope::Here here() const { return {self, node, site}; }
   /// Returns true if Loki gets this part as a label, and not as structured metadata.
   bool is_label(const envelope::PartRow& row) const;
 };

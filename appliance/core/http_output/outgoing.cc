@@ -58,25 +58,16 @@ std::vector<Group> groups_of(const Request& request, const BodyOptions& options)
   return out;
 }
 
-/// Returns the block, or its copy with the id that the server gets.
-const event::Block& SharedTexts::with_sent_id(const event::Block& block, std::optional<event::Block>& copy) const {
-  const StreamId stream = options_.stream_of ? options_.stream_of(block) : block.id.stream;
-  copy.reset();
-  if (stream != block.id.stream) copy.emplace(block).id.stream = stream;
-  return copy ? *copy : block;
-}
-
 ByteView SharedTexts::id(const Outgoing& one) {
   if (std::exchange(id_entry_, &one.entry()) != &one.entry()) {
     id_.clear();
-    std::optional<event::Block> copy;
-    envelope::append_id_prefix(id_, with_sent_id(one.block(), copy));
+    envelope::append_id_prefix(id_, one.block());
     id_prefix_ = id_.size();
   }
   id_.resize(id_prefix_);
   const event::Details details = one.details();
   const ByteView text = event::original_text(one.line(), details.fields, id_text_);
-  envelope::append_id_rest(id_, one.block(), {one.position(), text, details.time_ns}, here_.hashes_ids());
+  envelope::append_id_rest(id_, one.block(), {one.position(), text, details.time_ns});
   return id_;
 }
 
@@ -106,8 +97,7 @@ ByteView SharedTexts::document_members(const Outgoing& one) {
 void SharedTexts::append_open_envelope(std::string& out, const Outgoing& one) {
   // With the time of the piece, a request that is sent again after a restart has the same text.
   if (std::exchange(envelope_piece_, one.piece) != one.piece)
-    envelope_.emplace(with_sent_id(one.block(), envelope_block_), here_,
-                      from_unix_ms(one.piece->time_ns / kMillisecondNs));
+    envelope_.emplace(one.block(), here_, from_unix_ms(one.piece->time_ns / kMillisecondNs));
   envelope_->append(out, one.offset);
   out.pop_back();
 }

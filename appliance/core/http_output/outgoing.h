@@ -80,8 +80,6 @@ class SharedTexts {
   void append_open_envelope(std::string& out, const Outgoing& one);
 
  private:
-  const event::Block& with_sent_id(const event::Block& block, std::optional<event::Block>& copy) const;
-
   const BodyOptions& options_;
   const envelope::Here here_;
   const Entry* id_entry_ = nullptr;
@@ -90,7 +88,6 @@ class SharedTexts {
   std::string id_text_;
   envelope::ContextText labels_, metadata_, document_;
   const Piece* envelope_piece_ = nullptr;
-  std::optional<event::Block> envelope_block_;  // if its id has changed
   std::optional<envelope::Envelope> envelope_;
 };
 

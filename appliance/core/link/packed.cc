@@ -4,8 +4,6 @@
 
 #include "codec/event/block.h"
 #include "codec/event/line_table.h"
-#include "codec/event/passed_over.h"
-#include "codec/event/retained_state.h"
 
 namespace ph::link {
 namespace {
@@ -77,24 +75,6 @@ std::optional<PackedPart> cut_packed(const Slice& packed, uint64_t batch_first, 
   }
   part.packed = Slice(std::move(bytes));
   return part;
-}
-
-std::optional<Slice> without_retained_state(const Slice& packed, uint64_t first, uint64_t last) {
-  if (!any_block(packed, event::has_message_details)) return std::nullopt;
-  std::string out;
-  bool any = false;
-  for_each_block(packed, first, last, [&](uint64_t from, uint64_t to, const Slice& bytes) {
-    put_varint(out, to - from);
-    const auto block = event::decode(bytes);
-    if (!block || !event::is_retained_state(*block)) return put_sized(out, bytes.view());
-    any = true;
-    put_sized(out, event::encode({.kind = block->kind,
-                                  .gap = true,
-                                  .category = block->category,
-                                  .id = block->id,
-                                  .topic = std::string(event::kPassedOver)}));
-  });
-  return any ? std::optional(Slice(std::move(out))) : std::nullopt;
 }
 
 std::optional<uint64_t> cut_point(const Slice& packed, uint64_t first, uint64_t last, size_t bytes) {

@@ -51,10 +51,6 @@ std::optional<PackedPart> cut_packed(const Slice& packed, uint64_t batch_first, 
 /// Returns true if `has` is true for a block of the batch.
 bool any_block(const Slice& packed, bool (*has)(ByteView encoded));
 
-/// Returns the batch with an empty gap in the place of each block of a comparison of retained values
-/// (codec/event/retained_state.h); nullopt if it has none.
-std::optional<Slice> without_retained_state(const Slice& packed, uint64_t first, uint64_t last);
-
 /// Returns the last position at which the batch can be cut so that the first part has at most `bytes`: between blocks
 /// or at a line end. Returns nullopt if there is none.
 std::optional<uint64_t> cut_point(const Slice& packed, uint64_t first, uint64_t last, size_t bytes);

@@ -302,7 +302,6 @@ std::vector<ReceiverStatus> SenderCore::receivers() const {
     s.uncertain_batches = peer.uncertain;
     s.connects = peer.connects;
     s.failures = peer.failures;
-    s.stripped_batches = peer.stripped;
     s.last_error = peer.last_error;
     s.held_streams = peer.held.total();
     s.pause_reason = peer.held.to_string();

@@ -239,9 +239,6 @@ using SenderEffect =
 
 enum class ReceiverState : uint8_t { idle, connecting, resuming, ready };
 
-/// The pause reason of a stream whose next events the receiver could not store whole.
-inline constexpr const char* kNotFinalized = "its upgrade is not finalized";
-
 struct ReceiverStatus {
   std::string address;
   ReceiverState state = ReceiverState::idle;
@@ -254,7 +251,6 @@ struct ReceiverStatus {
   uint64_t owned_batches = 0;  // strict: only this receiver may publish them, and it has not confirmed that it did
   uint64_t connects = 0;       // attempts
   uint64_t failures = 0;
-  uint64_t stripped_batches = 0;
 
   using Self = ReceiverStatus;
   static constexpr Metric<Self> kMetrics[] = {
@@ -265,10 +261,6 @@ struct ReceiverStatus {
       PH_METRIC(owned_batches, {"upstream_owned_batches", "Batches that only this receiver may publish."}),
       PH_METRIC(connects, {"upstream_connects_total", "Attempts to connect."}),
       PH_METRIC(failures, {"upstream_failures_total", "Failed or lost connections."}),
-      PH_METRIC(stripped_batches,
-                {"upstream_stripped_batches_total",
-                 "Batches sent without their comparison of retained values, because the receiver is not "
-                 "finalized."}),
   };
 };
 static_assert(all_declared<ReceiverStatus>(offsetof(ReceiverStatus, held_streams)));

@@ -7,18 +7,6 @@
 #include "core/link/packed.h"
 
 namespace ph::link {
-namespace {
-
-/// Returns true if a receiver with this HELLO stores the events of the batch with all their details.
-bool stores_whole(const Hello& receiver, const Slice& packed) {
-  const auto lacks = [&](uint64_t feature, bool (*needs)(ByteView)) {
-    return !(receiver.features & feature) && any_block(packed, needs);
-  };
-  return !lacks(features::details, event::has_message_details) && !lacks(features::line_table, event::has_line_table) &&
-         !lacks(features::origin, event::has_origin_details);
-}
-
-}  // namespace
 
 void SenderDispatch::await_resumes() {
   resume_until_ = state_.now + state_.options.resume_timeout;
@@ -273,20 +261,10 @@ bool SenderDispatch::count_copies(SenderQueue& s, const OutboundBatch& next) {
   return true;
 }
 
-/// Sends the batch, unless the receiver is not finalized and would lose a part of its events, such as their times. The
-/// stream is then held as after HOLD, so other streams and other receivers go on. The hold ends with the connection,
-/// which a receiver closes when it is finalized.
 void SenderDispatch::launch(OutboundBatch& b, ReceiverIndex r) {
   SenderQueue& s = *b.stream;
   SenderPeer& peer = state_.peers[r];
   ReceiverProgress& use = s.use[r];
-  // A sender with retained values offers a comparison on each new connection, which would hold their route. It is no
-  // event, and the next connection starts a new one, so it is left out.
-  const std::optional<Slice> stripped =
-      (peer.hello.features & features::details) ? std::nullopt : without_retained_state(b.packed, b.first, b.last);
-  Slice packed = stripped.value_or(b.packed);
-  if (!stores_whole(peer.hello, packed)) return parking_.add_hold(r, s, kNotFinalized);
-  peer.stripped += stripped.has_value();
   PH_ASSERT(copies(b) <= b.counted, "a further copy is counted before it can come to be");
   window_.no_longer_pending(b);
   if (peer.in_flight.empty()) peer.progress_at = state_.now;
@@ -308,7 +286,7 @@ void SenderDispatch::launch(OutboundBatch& b, ReceiverIndex r) {
                                          .last = b.last,
                                          .events = b.events,
                                          .wants_far = state_.sources[s.source].wants_far,
-                                         .packed = std::move(packed),
+                                         .packed = b.packed,
                                          .far = state_.sources[s.source].wants_far ? s.far : 0,
                                          .attempt = range_owners_.attempt_of(b),
                                          .checkpoint = s.checkpoint,

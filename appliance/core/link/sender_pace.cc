@@ -27,7 +27,7 @@ Encoded SenderFlow::frame_for(ReceiverIndex r, const OutboundBatch& b, Events ev
   SenderPeer& peer = state_.peers[r];
   const size_t plain = events.packed.size();
   const bool trickle = state_.options.compress != Compress::none && is_trickle(plain);
-  const bool is_long = state_.options.metered && (peer.hello.features & features::long_delta);
+  const bool is_long = state_.options.metered;
   const bool delta =
       trickle && (peer.hello.features & features::delta) && plain + kFrameHead <= (is_long ? kLongDeltaMax : kDeltaMax);
   if (Slice compact = delta ? Slice() : compressed(b, events.packed, peer, trickle); !compact.empty()) {

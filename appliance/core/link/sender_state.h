@@ -191,7 +191,6 @@ struct SenderPeer {  // Large class: the record of a receiver
   uint64_t sent = 0;       // like credit: with uncompressed sizes
   uint64_t allowance = 0;  // unprocessed bytes that the latest CREDIT allows
   Hello hello;
-  uint64_t stripped = 0;                         // batches that it got without their retained state
   bool need_sent = false;                        // NEED was sent since the latest CREDIT
   std::map<uint64_t, OutboundBatch*> in_flight;  // in the order of sending
   size_t in_flight_bytes = 0;

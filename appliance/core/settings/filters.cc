@@ -3,12 +3,16 @@
 #include <algorithm>
 
 #include "core/event_routes/route_table.h"
-#include "core/filter/byte_regex.h"
 #include "core/filter/filter.h"
 #include "core/filter/pattern_mistakes.h"
 
 namespace ph::settings {
 namespace {
+
+bool takes_only_peer_events(const Settings& settings, const Route& route) {
+  return takes_peer_events(settings, route) && !settings.agent && settings.inputs.empty() &&
+         settings.receiver->lsd.empty() && route.topics.empty();
+}
 
 Key<filter::Rule> replace_key() {
   return {"replace",
@@ -78,15 +82,6 @@ Key<Route> drop_scope_key() {
 
 bool takes_peer_events(const Settings& settings, const Route& route) {
   return settings.receiver && !settings.receiver->link.empty() && (route.topics.empty() || !route.categories.empty());
-}
-
-bool takes_only_peer_events(const Settings& settings, const Route& route) {
-  return takes_peer_events(settings, route) && !settings.agent && settings.inputs.empty() &&
-         settings.receiver->lsd.empty() && route.topics.empty();
-}
-
-bool is_only_for_unicode(const std::string& pattern) {
-  return !filter::byte_regex(pattern).ok();
 }
 
 bool drops_all_events(const Settings& settings, const Route& route) {

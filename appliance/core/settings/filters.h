@@ -12,9 +12,6 @@ Key<Route> drop_scope_key();
 
 /// Returns true if a link can bring events of other nodes to the route.
 bool takes_peer_events(const Settings& settings, const Route& route);
-bool takes_only_peer_events(const Settings& settings, const Route& route);
-/// Returns true if a valid pattern cannot be searched in bytes, as `\x{20AC}` cannot.
-bool is_only_for_unicode(const std::string& pattern);
 /// Returns false if `keep` and `drop` must spare events that may be of other nodes. Masks apply to all events.
 bool drops_all_events(const Settings& settings, const Route& route);
 

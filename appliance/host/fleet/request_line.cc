@@ -33,7 +33,7 @@ Result<boost::json::object> object_from(const std::string& socket, const std::st
   return std::move(parsed.get_object());
 }
 
-/// A former manager may be gone for good, so its absence is no fault of a plan. Release 0.4.0 lacks the route.
+/// A former manager may be gone for good, so its absence is no fault of a plan.
 void ignore_former_managers(const std::string& socket, fleet::Health& health) {
   const auto state = object_from(socket, fleet::kTakeoverPath);
   if (!state) return;

@@ -41,7 +41,7 @@ TEST(Features, finds_keys_and_values_in_each_row) {
 }
 
 TEST(Features, a_configuration_is_readable_from_its_newest_feature) {
-  EXPECT_EQ(readable_from(kPlainListener, "4.0", kLaterFeatures), "0.4.0");
+  EXPECT_EQ(readable_from(kPlainListener, "4.0", kLaterFeatures), level_name(kPreviousLevel));
   EXPECT_EQ(readable_from(with_listener(kDebugLevel), "4.0", kLaterFeatures), "2.0");
   EXPECT_EQ(readable_from(with_listener("mountpoint = \"t/\"\n") + kDebugLevel, "4.0", kLaterFeatures), "3.0");
   EXPECT_EQ(readable_from(with_listener("unknown = 1\n"), "4.0", kLaterFeatures), "4.0");

@@ -13,7 +13,7 @@
 // are not compressed: root file system, kernel and initrd are compressed already.
 //
 // A part may have an index, `blocks`: base64 of a big-endian BlockSum for each full block of its chunks in the file.
-// With it, a machine leaves out the blocks that it has (reuse.h). Release 0.4.0 ignores the index.
+// With it, a machine leaves out the blocks that it has (reuse.h).
 #pragma once
 
 #include <array>

@@ -409,10 +409,6 @@ constexpr AlarmKind kAlarmKinds[] = {
     {"quota_used_up", Severity::error,
      "The received files have reached their quota. New events wait at their senders, or become dead letters.",
      "Let the consumers delete chunks, raise the quota, or set receiver.retain_size."},
-    {"receiver_not_finalized", Severity::error,
-     "A receiver of release 0.4.0 has a lower data level, and would lose the time, fields or origin of some events. "
-     "These and the later events of their queue wait, or go to another receiver.",
-     "Run `posthouse upgrade finalize` on that receiver."},
     {"receiver_unreachable", Severity::warning, "One receiver of an upstream fails. The others take its events.",
      "Start that receiver, or remove its address from the upstream."},
     {"records_quarantined", Severity::error,

@@ -103,7 +103,7 @@ TEST_P(Quota, sessions_with_messages_stay_until_an_upgrade_is_finalized_and_do_n
   options.sessions_max = 3;
   options.sessions = {3, SIZE_MAX, SIZE_MAX};
   open();
-  rig->broker().indexes().data_level = DataLevel::raised;
+  rig->broker().indexes().data_level = DataLevel::earlier;
   ASSERT_THAT(login("id=p"), HasSubstr("success"));
   MqttClient& p = *last;
   for (int i = 0; i < 20 && login("id=" + std::to_string(i) + kKept).contains("success"); ++i) {

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "base/data_level.h"
 #include "base/printable.h"
 
 namespace ph::cluster {
@@ -31,9 +32,9 @@ std::string hello_fault(const Options& options, const port::Peer& other, const p
   if (hello.protocol_min > peer::kProtocolVersion || hello.protocol_max < peer::kProtocolVersion)
     return sender + " supports the protocol versions " + std::to_string(hello.protocol_min) + " to " +
            std::to_string(hello.protocol_max) + ", " + self + " version " + std::to_string(peer::kProtocolVersion);
-  if ((hello.features & peer::kFeatures) != peer::kFeatures)
-    return sender + " runs release " + printable(hello.version) + ", and " + self +
-           " needs 0.4.0 or later; upgrade it to 0.4.0";
+  if (const std::string previous(level_name(kPreviousLevel)); is_older(hello.version, previous))
+    return sender + " runs release " + printable(hello.version) + ", and " + self + " needs " + previous +
+           " or later; upgrade it to " + previous;
   if (hello.role != peer::kRoleCore) return sender + " has a role that " + self + " does not support";
   if (hello.node.is_zero()) return sender + " has no node id";
   if (hello.node == options.node_id) return sender + " has the node id of " + self + ": a data_dir was copied";

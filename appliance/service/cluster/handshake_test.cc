@@ -11,7 +11,7 @@ class HandshakeTest : public testing::Test {
 
   Options options{.cluster_name = "plant", .node_name = "a", .node_id = {{1}}, .peers = {{"b"}, {"c"}}};
   port::Peer other{.encrypted = true, .certificate_name = "b", .certificate_role = port::CertificateRole::node};
-  peer::Hello hello{.features = peer::kFeatures, .cluster = "plant", .name = "b", .to = "a", .node = {{2}}};
+  peer::Hello hello{.cluster = "plant", .name = "b", .to = "a", .version = "0.5.0", .node = {{2}}};
 };
 
 TEST_F(HandshakeTest, accepts_a_newer_peer_that_supports_this_version) {
@@ -22,10 +22,12 @@ TEST_F(HandshakeTest, accepts_a_newer_peer_that_supports_this_version) {
   EXPECT_EQ(fault(), "node b supports the protocol versions 2 to 9, node a version 1");
 }
 
-TEST_F(HandshakeTest, refuses_a_peer_without_the_features_of_the_previous_release) {
-  hello.features = 1 | 2;
-  hello.version = "0.3.0";
-  EXPECT_EQ(fault(), "node b runs release 0.3.0, and node a needs 0.4.0 or later; upgrade it to 0.4.0");
+TEST_F(HandshakeTest, refuses_a_peer_before_the_previous_release_although_it_has_the_same_features) {
+  hello.features = peer::kFeatures;
+  hello.version = "0.4.0";
+  EXPECT_EQ(fault(), "node b runs release 0.4.0, and node a needs 0.5.0 or later; upgrade it to 0.5.0");
+  hello.version = "0.10.0";
+  EXPECT_EQ(fault(), "");
 }
 
 TEST_F(HandshakeTest, needs_a_node_certificate_with_the_name_of_a_peer) {

@@ -12,7 +12,7 @@ constexpr Duration kFailoverWait = 30s;
 constexpr size_t kHeldMessageBytesMax = size_t{64} << 20;  // above, all messages with QoS 1 and 2 are refused
 
 /// Returns true if `key` is the session of a gateway that must not get the message. The session would refuse an
-/// ungranted message itself, but only after it has used the spool for that node, and not at a node before 0.4.0.
+/// ungranted message itself, but only after it has used the spool for that node.
 bool kept_from_gateway(const session::Message& message, ByteView key, Counter& denied) {
   const ByteView client_id = session::gateway_client_id(key);
   if (client_id.empty()) return false;

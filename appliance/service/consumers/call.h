@@ -80,7 +80,7 @@ struct Batch {
   std::vector<LostDisk> lost_disks;  // of other members
   uint64_t oldest_ms = 0;            // when the oldest event was stored; 0: there is none, or no record of that
   bool has_older_files = false;      // the oldest chunk is older than the store
-  bool selected = false;             // `lines` have the form and selection of the call, which release 0.4.0 ignores
+  bool selected = true;              // release 0.5.0 takes a member without it for one that cannot search
   PH_FIELDS(lines, events, position, end, moved, at_end, missed_bytes, gaps, damaged, absent, notes, consumer_is_new,
             consumer_has_confirmed, peer::kMayEnd, lost_disks, oldest_ms, has_older_files, peer::kMayEnd, selected)
 };

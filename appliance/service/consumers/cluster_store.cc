@@ -44,25 +44,10 @@ Result<Batch> batch_in(const std::string& member, const Result<std::string>& byt
   return code ? fail(*code, "member " + member + ": " + answer->detail) : absent(answer->detail);
 }
 
-/// Release 0.4.0 has no context, so it cannot select events, and returns bare lines in each form.
-Result<Batch> as_asked(const std::string& member, const Call& call, Result<Batch> batch) {
-  const bool selects = call.kind == Call::Kind::read && batch && !batch->selected;
-  if ((selects && !call.selection().empty()) ||
-      (call.kind == Call::Kind::categories && !batch && batch.error().code == errors::bad_request))
-    return fail(errors::absent, "the member " + member + " is absent: its release cannot search");
-  if (!selects || call.form == chunk::EventForm::line) return batch;
-  const std::string lines = std::exchange(batch->lines, {});
-  chunk::EventPrinter printer(call.form, batch->lines);
-  for (ByteView rest = lines; !rest.empty();) printer.add({take_line(rest)});
-  return batch;
-}
-
 void call_member(const Context& context, const std::string& member, const Call& call, const BatchDone& done) {
   const bool of_lease = call.kind >= Call::Kind::renew && call.kind <= Call::Kind::expire;
   context.peers->call(member, kEventsService, peer::pack(call), of_lease ? kLeaseTimeout : kDiskTimeout,
-                      [member, call, done](const Result<std::string>& bytes) {
-                        done(as_asked(member, call, batch_in(member, bytes)));
-                      });
+                      [member, done](const Result<std::string>& bytes) { done(batch_in(member, bytes)); });
 }
 
 class ClusterRead : public std::enable_shared_from_this<ClusterRead> {

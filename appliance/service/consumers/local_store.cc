@@ -55,8 +55,7 @@ class Cursor {
               .events = read.events,
               .moved = std::exchange(at_, read.end) != read.end,
               .at_end = read.at_end,
-              .damaged = std::move(read.damaged),
-              .selected = true};
+              .damaged = std::move(read.damaged)};
     PH_ASSIGN(out.position, history_.write(read.end));
     if (const auto& last = reader_.last(); last && end_.empty()) {
       PH_ASSIGN(end_, history_.write(*last));

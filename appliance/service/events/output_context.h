@@ -54,11 +54,10 @@ struct OutputContext {
   port::Kafka* kafka = nullptr;  // null: the machine has no client
   const ElapsedClock* clock = nullptr;
   RenewedIds* renewed_ids = nullptr;
-  const DataLevel* level = &kCurrentLevel;  // see envelope::Here
   port::RetainedState* retained = nullptr;  // null: the node has no broker
   const Tap* tap = nullptr;
 
-  envelope::Here here() const { return {self, settings.node.name, settings.node.site, level}; }
+  envelope::Here here() const { return {self, settings.node.name, settings.node.site}; }
   /// Returns nullopt if the upstream sends no envelopes.
   std::optional<envelope::Here> envelopes() const { return upstream.envelope ? std::optional(here()) : std::nullopt; }
 };

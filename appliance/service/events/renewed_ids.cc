@@ -1,6 +1,7 @@
 #include "service/events/renewed_ids.h"
 
 #include <algorithm>
+#include <optional>
 #include <string>
 #include <utility>
 
@@ -54,33 +55,16 @@ Result<> RenewedIds::load() {
   return {};
 }
 
-void RenewedIds::watch(HostClock host_clock, std::function<void()> sync) {
-  pauses_.emplace(loop_, std::move(host_clock), [this, sync = std::move(sync)](WallTime before) {
-    renew_from(static_cast<uint64_t>(to_unix_ms(before)));
-    sync();
-  });
-}
-
-void RenewedIds::check_pause() {
-  if (pauses_) pauses_->check();
-}
-
-/// A pause shows when the snapshot was taken, so it renews fewer ids, and causes fewer duplicates.
 void RenewedIds::renew(uint64_t known) {
-  check_pause();
-  if (known == serial_) renew_from(began_);
-}
-
-void RenewedIds::renew_from(uint64_t from_ms) {
+  if (known != serial_) return;
   ++serial_;
-  std::erase_if(runs_, [from_ms](const Run& run) { return is_open(run) && run.from >= from_ms; });
-  runs_.insert(runs_.begin(), Run{.from = from_ms, .salt = loop_.random().next()});
+  std::erase_if(runs_, is_open);
+  runs_.insert(runs_.begin(), Run{.from = began_, .salt = loop_.random().next()});
   if (runs_.size() > kRunsMax) runs_.pop_back();
   write();
 }
 
-/// Not synced: a link sends no event of the renewed stream before EventSource::will_use(), which is. Other outputs sync
-/// before their next batch.
+/// Not synced: a link sends no event of the renewed stream before EventSource::will_use(), which is.
 void RenewedIds::write() {
   port::WriteBatch batch;
   batch.put(std::string(kRenewedIdsKey), peer::pack(RenewedRecord{.runs = runs_}));
@@ -94,18 +78,14 @@ StreamId RenewedIds::renewed(StreamId stream, uint64_t accepted_ms) const {
   return run == runs_.end() ? stream : StreamId{mix_bits(stream.value ^ run->salt) | 1};
 }
 
-StreamId RenewedIds::stream_of(const event::Block& block) const {
-  if (!is_own(block)) return block.id.stream;
-  return renewed(block.id.stream, static_cast<uint64_t>(to_unix_ms(block.accepted_at)));
-}
-
 void RenewedIds::apply(port::Batch& batch) const {
   if (runs_.empty()) return;
   std::string packed;
   link::for_each_block(batch.packed, batch.first, batch.last, [&](uint64_t first, uint64_t last, const Slice& encoded) {
     const auto block = event::decode_header(encoded.view());
+    const bool is_own = block && block->id.origin == self_ && block->hops.empty();
     // The ids of the lines of a file derive from their hop stream, which is renewed itself.
-    if (!block || !is_own(*block) || event::is_of_source_file(*block, first, last)) return;
+    if (!is_own || event::is_of_source_file(*block, first, last)) return;
     const auto parts = event::split(encoded.view());
     const StreamId stream = parts ? renewed(block->id.stream, parts->accepted_ms) : block->id.stream;
     if (stream == block->id.stream) return;

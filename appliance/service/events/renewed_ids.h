@@ -1,22 +1,17 @@
 // RenewedIds: other ids for the events that entered this node in a run that was rolled back. A process that resumes
-// from a memory snapshot numbers its events a second time, and later nodes and servers would drop them as duplicates
-// (docs/event_identity.md). All upstreams share this object, so one of them can notice the rollback for all.
-// Usually the hardware clock shows it first (pause_watch.h).
+// from a memory snapshot numbers its events a second time, and later nodes would drop them as duplicates
+// (docs/event_identity.md). All links share this object, so one of them can notice the rollback for all.
 //
 // Store: u/renewed, absent until the first rollback.
 #pragma once
 
 #include <cstdint>
-#include <functional>
-#include <optional>
 #include <vector>
 
-#include "codec/event/block.h"
 #include "codec/peer/fields.h"
 #include "port/event_source.h"
 #include "port/keyed_store.h"
 #include "port/loop.h"
-#include "service/events/pause_watch.h"
 
 namespace ph::relay {
 
@@ -35,10 +30,6 @@ class RenewedIds {
   RenewedIds(const NodeId& self, port::Loop& loop, port::KeyedStore& store);
   /// Errors: of reading the store.
   Result<> load();
-  /// Renews the ids after each pause of the machine. `sync` makes the writes to the store durable soon.
-  void watch(HostClock host_clock, std::function<void()> sync);
-  /// Looks for a pause now. Call it before a decision that a repeated id would make wrong.
-  void check_pause();
 
   /// Returns the number of renewals in this run.
   uint64_t serial() const { return serial_; }
@@ -47,13 +38,9 @@ class RenewedIds {
   void renew(uint64_t known);
   /// Changes the ids in a batch of a source.
   void apply(port::Batch& batch) const;
-  /// Returns the stream for the ids of a block that a server gets. Unlike apply(), it also changes that of a file.
-  StreamId stream_of(const event::Block& block) const;
-  bool is_own(const event::Block& block) const { return block.id.origin == self_ && block.hops.empty(); }
 
  private:
   StreamId renewed(StreamId stream, uint64_t accepted_ms) const;
-  void renew_from(uint64_t from_ms);
   void write();
 
   const NodeId self_;
@@ -62,7 +49,6 @@ class RenewedIds {
   const uint64_t began_;
   uint64_t serial_ = 0;
   std::vector<Run> runs_;  // latest first
-  std::optional<PauseWatch> pauses_;
 };
 
 }  // namespace ph::relay

@@ -35,7 +35,7 @@
 //
 // A page keeps few samples of its older events. So each slice of 2^12 bytes or 16 messages also has *recent samples*:
 // of each message, and of the first lines and the last line of each block. They have eras instead of generations. An
-// era ends with its generation or at kSeenEraBytes, and two are kept. Release 0.4.0 never reads these entries.
+// era ends with its generation or at kSeenEraBytes, and two are kept.
 #pragma once
 
 #include <cstdint>

@@ -10,8 +10,6 @@ namespace ph::fleet {
 namespace {
 
 constexpr int kSlotsOfPoll = 12;
-constexpr Duration kShortWait = 20s;
-constexpr Duration kShortWaitsFor = 1h;
 constexpr Duration kDevicesRetryMax = 5s;
 constexpr size_t kSharedDevicesAtOnce = table::kChangesMax / 4 - 1;
 
@@ -66,33 +64,26 @@ void MemberDevices::pause_after_failure(Turn& turn, bool refused) {
 // --- changes
 
 void MemberDevices::ask_changes() {
-  const Instant now = jobs_.loop.now();
   const OwnDevices own = stored();
-  const Duration wait = now >= short_until_ ? kDevicesWaitMax : options_.metered ? 0s : kShortWait;
   // New keys can make an addition valid that this gateway has refused.
   const bool again = !own.trouble.empty() && own.keys != options_.trust.keys;
   const DevicesRequest request{again ? DevicePosition{} : own.position, run_, confirmed_,
-                               static_cast<uint32_t>(wait / 1ms)};
+                               static_cast<uint32_t>(kDevicesWaitMax / 1ms)};
   changes_.busy = true;
   open_ = std::make_shared<bool>();
   ask_({.kind = kDevicesAsk, .origin = name(), .body = peer::pack(request)},
-       guarded(open_, [this, request, now](const link::Answer& answer) { take_changes(answer, request, now); }));
+       guarded(open_, [this, request](const link::Answer& answer) { take_changes(answer, request); }));
 }
 
-void MemberDevices::take_changes(const link::Answer& answer, const DevicesRequest& request, Instant asked) {
+void MemberDevices::take_changes(const link::Answer& answer, const DevicesRequest& request) {
   const Instant now = jobs_.loop.now();
   auto got = answer.ok() ? peer::unpack<DevicesAnswer>(answer.body) : std::nullopt;
-  if (!got) {
-    // A relay of release 0.4.0 does not wait for so long, and neither does a connection without a heartbeat.
-    if (now - asked < kDevicesWaitMax && answer.body.ends_with("no answer in time"))
-      short_until_ = now + kShortWaitsFor;
-    return pause_after_failure(changes_, answer.status != link::Answer::Status::unavailable);
-  }
+  if (!got) return pause_after_failure(changes_, answer.status != link::Answer::Status::unavailable);
   if (got->resend && request.run == run_) begin_run();
   changes_ = {.due = now};
   if (got->position == request.position && got->changes.empty()) {
     const Duration pause = std::min<Duration>(std::chrono::milliseconds(got->pause_ms), options_.poll);
-    changes_.due += request.wait_ms == 0 || request.position != stored().position ? options_.poll : pause;
+    changes_.due += request.position != stored().position ? options_.poll : pause;
     return;
   }
   for (DeviceChange& change : got->changes) drop_known(change);

@@ -49,7 +49,7 @@ class MemberDevices {
   void pause_after_failure(Turn& turn, bool refused);
 
   void ask_changes();
-  void take_changes(const link::Answer& answer, const DevicesRequest& request, Instant asked);
+  void take_changes(const link::Answer& answer, const DevicesRequest& request);
   void drop_known(DeviceChange& change) const;
   void store(const std::shared_ptr<Storing>& storing);
   table::Transaction next_part(Storing& storing) const;
@@ -65,8 +65,7 @@ class MemberDevices {
   Presence presence_;
   std::shared_ptr<void> open_;  // guards the answer to the open request for changes
   Turn changes_, reports_;
-  Instant short_until_ = Instant::min();  // a node on the way ends requests after 30 s
-  bool foreign_ = true;                   // the tables may have devices of another gateway
+  bool foreign_ = true;  // the tables may have devices of another gateway
   bool writing_ = false;
 
   uint64_t run_ = 0;

@@ -91,7 +91,7 @@ class Succession {
     std::optional<Instant> asked;  // nullopt: the next tick asks
     bool asking = false;
     bool connected = false;
-    bool refused = false;    // as a receiver of release 0.4.0 does
+    bool refused = false;    // its last answer was a refusal
     bool outdated = false;   // its last answer had a lower serial
     unsigned strangers = 0;  // requests without a certificate since the last link
   };

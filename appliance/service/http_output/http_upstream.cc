@@ -137,7 +137,6 @@ void HttpUpstream::send(const post::Request& events, size_t index, Done done) {
     return done({post::Outcome::busy, servers[index].last_error});
   auto delivery = std::make_unique<Delivery>(post::Exchange(events, options_.body, state.time_limits, loop.wall_now()),
                                              events, index, std::move(authorization), std::move(done));
-  if (options_.id_conflicts) delivery->attempt = options_.id_conflicts->sending(events);
   post_next(std::move(delivery));
 }
 
@@ -239,10 +238,6 @@ void HttpUpstream::conclude(std::unique_ptr<Delivery> delivery, post::Answer ans
     answer.outcome = too_large;
     answer.uncertain = events;
   }
-  if (options_.id_conflicts && options_.id_conflicts->answered(delivery->attempt, answer.duplicates))
-    answer = {.outcome = busy,
-              .reason = "the server has other events under these ids, so they get new ones. Was a snapshot restored?",
-              .uncertain = events - answer.duplicates};
   delivery->done(std::move(answer));
 }
 

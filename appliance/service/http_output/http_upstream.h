@@ -19,7 +19,6 @@
 #include "service/events/server_probe.h"
 #include "service/http/client.h"
 #include "service/http_output/category_names.h"
-#include "service/http_output/id_conflicts.h"
 
 namespace ph::relay {
 
@@ -43,7 +42,6 @@ struct HttpUpstreamOptions {
   Duration request_timeout = limits::kRequestTimeout;
   enum class Encoding : uint8_t { none, gzip, zstd } encoding = Encoding::none;  // of bodies
   std::optional<port::Proxy> proxy{};
-  std::shared_ptr<IdConflicts> id_conflicts{};  // null, unless the server refuses known ids
   bool answers_with_page = false;
 
   bool may_meet_portal(size_t server) const { return !servers[server].tls && !answers_with_page; }
@@ -119,7 +117,6 @@ class HttpUpstream final : public DeliveryProtocol {
     std::optional<std::string> authorization;
     Done done;
     size_t body_bytes = 0;  // of the last HTTP request, before compression
-    IdConflicts::Attempt attempt{};
   };
 
   void post_next(std::unique_ptr<Delivery> delivery);

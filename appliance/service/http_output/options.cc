@@ -43,20 +43,6 @@ bool takes_only_otlp(const settings::Settings& node) {
          std::ranges::none_of(node.routes, takes_mqtt);
 }
 
-/// Returns false if an event of this node may reach the index of an upstream in another way: over a link, another
-/// upstream of the same cluster, or a second route that matches its topic.
-bool is_only_path(const settings::Settings& node, const settings::Upstream& upstream) {
-  const auto may_lead_there = [](const settings::Upstream& any) {
-    return any.protocol == settings::Protocol::link ||
-           (any.protocol == settings::Protocol::http && any.http->format == settings::PostFormat::elasticsearch);
-  };
-  const auto sends_messages = [&](const settings::Route& route) {
-    return !route.topics.empty() && std::ranges::count(route.to, upstream.name, &settings::Target::name) > 0;
-  };
-  return std::ranges::count_if(node.upstreams, may_lead_there) == 1 &&
-         std::ranges::count_if(node.routes, sends_messages) <= 1;
-}
-
 Result<HttpUpstreamOptions> http_upstream_options(const settings::Settings& settings, const settings::Upstream& from,
                                                   const ReadSecret& read_secret) {
   HttpUpstreamOptions out;
@@ -98,12 +84,6 @@ Result<std::unique_ptr<UpstreamOutput>> open_http_output(const OutputContext& co
   PH_ASSIGN(HttpUpstreamOptions options, http_upstream_options(context.settings, from, context.read_secret));
   options.tls = context.tls;
   options.body.self = context.self;
-  options.body.level = context.level;
-  RenewedIds& ids = *context.renewed_ids;
-  options.body.stream_of = std::bind_front(&RenewedIds::stream_of, &ids);
-  if (options.body.format == post::Format::elasticsearch) {
-    options.id_conflicts = std::make_shared<IdConflicts>(ids, context.loop, is_only_path(context.settings, from));
-  }
   return drive(context, std::make_unique<HttpUpstream>(std::move(options), context.loop, context.network));
 }
 

@@ -6,7 +6,6 @@
 #include "core/settings/kafka_upstream.h"
 #include "core/settings/message_max.h"
 #include "core/settings/server_url.h"
-#include "service/events/renewed_ids.h"
 #include "service/kafka/kafka_upstream.h"
 
 namespace ph::relay {
@@ -55,8 +54,7 @@ Result<std::unique_ptr<UpstreamOutput>> open_kafka_output(const OutputContext& c
         if (!file.empty()) all += read(file).value_or("");
       return fnv1a(all);
     };
-  options.records = {from.kafka->topic, from.kafka->partition_key, context.here(), from.envelope,
-                     std::bind_front(&RenewedIds::stream_of, context.renewed_ids)};
+  options.records = {from.kafka->topic, from.kafka->partition_key, context.here(), from.envelope};
   options.window_bytes = from.window_max.value;
   return drive(context, std::make_unique<KafkaUpstream>(std::move(options), context.loop, *context.kafka));
 }

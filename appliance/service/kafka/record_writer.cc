@@ -49,18 +49,14 @@ port::KafkaRecord RecordWriter::record_of(const post::Piece& event, const std::s
     entry_ = event.entry;
     key_ = fill(options_.key, block);
     id_.clear();
-    const StreamId stream = options_.stream_of ? options_.stream_of(block) : block.id.stream;
-    if (stream != block.id.stream) (renewed_ = block).id.stream = stream;
-    const event::Block& sent = stream == block.id.stream ? block : renewed_;
-    envelope::append_id_prefix(id_, sent);
+    envelope::append_id_prefix(id_, block);
     id_prefix_ = id_.size();
-    hashed_ = options_.here.hashes_ids();
-    if (options_.envelopes) envelope_.emplace(sent, options_.here);
+    if (options_.envelopes) envelope_.emplace(block, options_.here);
   }
   const event::Details details = event::details_at(block, event.offset);
   ByteView value = event::original_text(event.line(), details.fields, value_);
   id_.resize(id_prefix_);
-  envelope::append_id_rest(id_, block, {event.position(), value, details.time_ns}, hashed_);
+  envelope::append_id_rest(id_, block, {event.position(), value, details.time_ns});
   if (options_.envelopes) {
     value_.clear();
     envelope_->append(value_, event.offset);

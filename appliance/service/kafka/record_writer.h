@@ -18,8 +18,6 @@ struct RecordOptions {
   std::string key;
   envelope::Here here;
   bool envelopes = false;
-  /// Returns the stream in the ids of a block. Null: its own.
-  std::function<StreamId(const event::Block&)> stream_of{};
 };
 
 /// Returns a valid name of a topic. A slash becomes a dot. If other characters are replaced or cut, the name ends with
@@ -41,11 +39,9 @@ class RecordWriter {
   void set_context(const event::Block& block, const event::Details& details);
 
   const RecordOptions options_;
-  const post::Entry* entry_ = nullptr;  // of the last record; the next five members belong to it
-  event::Block renewed_;                // its block, if `stream_of` changes the id
+  const post::Entry* entry_ = nullptr;  // of the last record; the next three members belong to it
   std::string key_;
   size_t id_prefix_ = 0;
-  bool hashed_ = false;
   std::optional<envelope::Envelope> envelope_;
   std::string id_;
   std::string value_;

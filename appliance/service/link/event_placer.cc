@@ -71,8 +71,8 @@ bool returns_own_value(const event::Block& block, const NodeId& self) {
 }
 
 /// A statement proves who has sent an event, but its relay could still have changed it, and must not get the origin's
-/// `send_commands`. That grant needs event::entered_at_origin(), which a second mark of the origin ends: here, at each
-/// later node, and under release 0.4.0.
+/// `send_commands`. That grant needs event::entered_at_origin(), which a second mark of the origin ends: here, and at
+/// each later node.
 void withhold_commands(event::Block& block) {
   if (!event::entered_at_origin(block) || event::is_answered(block)) return;
   // If the list is full, the mark of the sender fails next, and the event is rejected.

@@ -25,12 +25,11 @@ inline std::string handshake_fault(const link::Hello& hello, const port::Peer& p
   return {};
 }
 
-/// Returns the upgrade step if the HELLO is that of a receiver before release 0.4.0; otherwise an empty text. Receivers
+/// Returns the upgrade step if the HELLO is that of a receiver before release 0.5.0; otherwise an empty text. Receivers
 /// have no such check, so that a gateway of any release can ask for its update.
 inline std::string outdated_receiver(const link::Hello& hello) {
-  if (hello.features & link::features::park) return {};
-  return "the receiver '" + printable(hello.name) +
-         "' runs a release before 0.4.0; upgrade it to 0.4.0 and finalize it";
+  if (hello.features & link::features::long_delta) return {};
+  return "the receiver '" + printable(hello.name) + "' runs a release before 0.5.0; upgrade it to 0.5.0";
 }
 
 inline void send_frame(port::Connection& connection, link::Encoded&& frame) {

@@ -683,10 +683,10 @@ TEST_F(RelayTest, of_several_connections_to_an_address_one_at_a_time_asks_what_i
     std::unique_ptr<port::Connection> connection;
     size_t asked = 0;
     void on_open(port::Connection& c) override {
-      c.send_copy(
-          link::encode(
-              link::Hello{.node = kFar, .site = "fra", .features = link::features::interest | link::features::park})
-              .head);
+      c.send_copy(link::encode(link::Hello{.node = kFar,
+                                           .site = "fra",
+                                           .features = link::features::interest | link::features::long_delta})
+                      .head);
     }
     port::Consumed on_data(port::Connection&, ByteView b) override {
       size_t taken = 0;

@@ -99,7 +99,7 @@ class Upstream::Link : public port::ConnectionHandler {
   }
   /// Returns false if the connection cannot carry announcements.
   bool announce(const StateAnnouncements& all) {
-    if (!reporter_ || !(features_ & link::features::details)) return false;
+    if (!reporter_) return false;
     reporter_->announce(all);
     return true;
   }
@@ -251,7 +251,7 @@ class Upstream::Link : public port::ConnectionHandler {
   }
 
   void send_clock_if_due() {
-    if (connection_ && hello_received_ && (features_ & link::features::details)) clock_.send_if_due(*connection_);
+    if (connection_ && hello_received_) clock_.send_if_due(*connection_);
   }
 
   void note_dead(StreamId stream, const std::vector<link::Span>& dead) const {
@@ -806,10 +806,6 @@ void Upstream::add_conditions(const UpstreamStatus& now, Conditions& to) const {
   for (const link::ReceiverStatus& r : now.receivers)
     if (r.state == link::ReceiverState::ready && link::names_denial(r.pause_reason))
       to.push_back({"upstream_refuses", about, r.address + ": " + r.pause_reason});
-  for (const link::ReceiverStatus& r : now.receivers)
-    if (r.pause_reason.contains(link::kNotFinalized))
-      to.push_back({"receiver_not_finalized", about + ", receiver " + r.address,
-                    "it cannot store all details of some events; run `posthouse upgrade finalize` there"});
   if (now.renewed)
     to.push_back(
         {"stream_renewed", about,

@@ -10,7 +10,6 @@
 #include "core/http_output/answer.h"
 #include "core/settings/http_upstream.h"
 #include "service/events/delivery_protocol.h"
-#include "service/events/renewed_ids.h"
 #include "service/events/server_probe.h"
 #include "service/http/was_sent.h"
 #include "service/s3/client.h"
@@ -93,7 +92,6 @@ class S3Output final : public relay::DeliveryProtocol {
     size_t server;
     Done done;
     std::string digest;
-    uint64_t ids_serial;  // of RenewedIds
     UploadLedger::Upload upload{};
     std::optional<ObjectBody> body{};
     unsigned conflicts = 0;
@@ -109,8 +107,6 @@ class S3Output final : public relay::DeliveryProtocol {
   void on_put(const AttemptPtr& attempt, const http::Response& response);
   void look(const AttemptPtr& attempt);
   void on_look(const AttemptPtr& attempt, const http::Response& response);
-  void on_past_day(const AttemptPtr& attempt, const http::Response& response);
-  void note_rollback(Attempt& attempt, const http::Response& response);
   void request(const AttemptPtr& attempt, Call call, Step next);
   void refused(Attempt& attempt, const http::Response& response);
   void refuse_all(Attempt& attempt, const std::string& reason);
@@ -118,7 +114,6 @@ class S3Output final : public relay::DeliveryProtocol {
 
   port::Network& network_;
   commit::Committer& committer_;
-  relay::RenewedIds& ids_;
   const post::BodyOptions body_;
   const size_t connections_;
   std::optional<Client> client_;
@@ -140,13 +135,10 @@ S3Output::S3Output(const relay::OutputContext& context)
                        context.upstream.name, context.loop),
       network_(context.network),
       committer_(context.committer),
-      ids_(*context.renewed_ids),
       body_{.site = context.settings.node.site,
             .self = context.self,
             .node = context.settings.node.name,
-            .envelopes = context.upstream.envelope,
-            .stream_of = std::bind_front(&relay::RenewedIds::stream_of, &ids_),
-            .level = context.level},
+            .envelopes = context.upstream.envelope},
       connections_(context.upstream.connections),
       client_(std::in_place, context.upstream, context.tls, loop, network_, context.crypto, context.read_secret),
       ledger_(ledger_options(context), context.store, context.crypto),
@@ -217,37 +209,14 @@ void S3Output::add_status(relay::UpstreamStatus& to) const {
 // --- uploads
 
 void S3Output::send(const post::Request& events, size_t server, Done done) {
-  ids_.check_pause();
-  const auto attempt =
-      std::make_shared<Attempt>(events, server, std::move(done), ledger_.digest(events), ids_.serial());
+  const auto attempt = std::make_shared<Attempt>(events, server, std::move(done), ledger_.digest(events));
   ++in_flight_;
   ++servers[server].attempts;
   states_[server].probe_at = loop.now() + kBucketProbeInterval;
   const auto earlier = ledger_.find(attempt->digest);
-  if (earlier) {
-    attempt->upload = *earlier;
-    return look(attempt);
-  }
-  const auto next = ledger_.next_of_past_day(events.destination, loop.wall_now());
-  if (!next) return reserve(attempt);
-  attempt->upload.name = *next;
-  request(attempt, {.fields = {{"range", "bytes=0-0"}}}, &S3Output::on_past_day);
-}
-
-/// A snapshot of yesterday begins a new series, and would never meet a key that it has used since.
-void S3Output::on_past_day(const AttemptPtr& attempt, const http::Response& response) {
-  note_rollback(*attempt, response);
-  reserve(attempt);
-}
-
-/// If the next key of a series has other events, this machine has resumed from a snapshot of its memory, or is a clone.
-/// Until `finalize` adds the hash, its new events would get the ids of those, and a reader would discard them. So this
-/// and on_past_day() stay until the release after 0.5.0.
-void S3Output::note_rollback(Attempt& attempt, const http::Response& response) {
-  const ByteView digest = response.fields.single(bucket::kDigestField);
-  if (response.status >= 300 || digest.empty() || digest == attempt.digest) return;
-  log_warn("s3_key_taken", {{"upstream", name}, {"effect", "new events get other ids; was a snapshot restored?"}});
-  ids_.renew(attempt.ids_serial);
+  if (!earlier) return reserve(attempt);
+  attempt->upload = *earlier;
+  look(attempt);
 }
 
 void S3Output::reserve(const AttemptPtr& attempt) {
@@ -306,7 +275,6 @@ void S3Output::on_look(const AttemptPtr& attempt, const http::Response& response
   if (const std::string clock = client_->clock_fault(response); !clock.empty()) return refuse_all(*attempt, clock);
   const bool taken = exists || attempt->conflicts > 0;
   stats_.conflict += taken;
-  note_rollback(*attempt, response);
   const auto age = loop.wall_now() - day;
   taken || age < 0s || age >= bucket::kUploadsBeginUntil ? reserve(attempt) : encode(attempt);
 }

@@ -104,15 +104,6 @@ UploadLedger::Upload UploadLedger::reserve(const std::string& digest, const post
   return upload;
 }
 
-std::optional<bucket::ObjectName> UploadLedger::next_of_past_day(const std::string& category, WallTime now) const {
-  const auto series = series_.find(category);
-  if (series == series_.end()) return std::nullopt;
-  bucket::ObjectName name = series->second.reserved;
-  if (name.day == bucket::day_of(now) || name.text() != series->second.stored) return std::nullopt;
-  ++name.sequence;
-  return name;
-}
-
 void UploadLedger::stored(const std::string& category, const Upload& upload) {
   series_[category].stored = upload.name.text();
   changes_.put(last_prefix_ + category, encode(upload));

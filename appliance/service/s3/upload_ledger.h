@@ -47,8 +47,6 @@ class UploadLedger {
   std::optional<Upload> find(const std::string& digest) const;
   /// Returns a new key. Write take_changes() before the upload, or a crash leads to a second object.
   Upload reserve(const std::string& digest, const post::Request& events, WallTime now);
-  /// Returns the name with which the series of a category would continue, if only the end of its day prevents that.
-  std::optional<bucket::ObjectName> next_of_past_day(const std::string& category, WallTime now) const;
   /// Notes that the bucket has the object, so that its series can continue.
   void stored(const std::string& category, const Upload& upload);
   /// Forgets the uploads whose events the source will not return again.

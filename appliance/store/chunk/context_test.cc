@@ -261,7 +261,7 @@ TEST_P(ChunkContext, counts_for_retention_from_finalize_on_and_goes_with_its_chu
     return sum;
   };
   const uint64_t chunks = size_of("/srv/events/c/");
-  DataLevel level = kPreviousLevel;
+  DataLevel level = DataLevel::v0_4_0;
   f.options.data_level = [&level] { return level; };
   f.options.retain_size = Bytes{chunks};
   f.restart();

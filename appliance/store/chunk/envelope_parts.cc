@@ -35,9 +35,7 @@ void append_envelopes(const event::Block& block, const envelope::Here& here, Byt
     if (group_bytes <= kKeptGroupBytes || lines.size() <= kKeptGrowth * (part.payload.size() + sizeof(part)))
       to.emplace_back(Slice(std::move(lines)));
     else
-      to.emplace_back(lines.size(), [part, here = here.pinned(), from = std::string(site)] {
-        return envelopes_of(part, here, from);
-      });
+      to.emplace_back(lines.size(), [part, here, from = std::string(site)] { return envelopes_of(part, here, from); });
     appended(part);
   };
   if (end_of_part(block, 0) == block.payload.size()) return append(block);

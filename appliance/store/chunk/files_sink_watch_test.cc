@@ -304,7 +304,7 @@ TEST_F(NearTheReserve, a_named_consumer_keeps_its_chunks) {
 }
 
 TEST_F(NearTheReserve, an_upgraded_node_deletes_what_it_has_previewed_and_only_after_finalizing) {
-  level = DataLevel::raised;
+  level = DataLevel::earlier;
   leave_free(5000);
   f.restart();
   EXPECT_TRUE(f.sink->reserve_preview().counting);

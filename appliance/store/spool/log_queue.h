@@ -40,7 +40,6 @@ struct LogSourceOptions {
   std::optional<Duration> keep;    // events that waited longer, while the node ran, are dropped
   bool link = false;               // the target compares OpenStream::assigned with a receiver before it calls next()
   bool several_receivers = false;  // the link has more than one address
-  bool chained = false;            // the data level allows CursorEntry::chain
   /// Returns the first position from `from` on whose far acknowledgement a producer or sender waits for. The log keeps
   /// settled records from there on, because a receiver may lose them. Null: it keeps none.
   std::function<uint64_t(uint64_t from)> first_awaited{};
@@ -65,7 +64,7 @@ struct LogSourceOptions {
 
   bool keeps_spares() const { return spares && link; }
   /// A route that drops can send a record in one run, and a gap in its place in the next.
-  bool chains() const { return chained && link && overflow == Overflow::keep_all && !keep; }
+  bool chains() const { return link && overflow == Overflow::keep_all && !keep; }
 };
 
 class LogQueue {
