@@ -57,7 +57,7 @@ def add_to(earlier, current, program, folder):
     (folder / "cluster").mkdir(parents=True)
     with temporary_net(current) as net, recorded_site.site(net) as site:
         site.load(earlier.recordings)
-        assert site.add(program)["data_level"] == earlier.version
+        assert site.add(program)["data_level"] == previous.RELEASES[-2].version
         site.save(folder)
     with temporary_net(current) as net:
         recorded_pipeline.add(net, program, earlier.recordings, folder)

@@ -2,7 +2,7 @@
 import contextlib
 import json
 
-from harness import previous, recorded_events, recorded_messages, recorded_operations
+from harness import previous, recorded_copies, recorded_events, recorded_messages, recorded_operations
 
 FIRST_PORT = 14940
 # By the path of the archive within the folder of a release.
@@ -18,6 +18,12 @@ BACKLOGS = {
     "operations/repairs": recorded_operations.Repairs,
     "operations/logins": recorded_operations.Logins,
     "operations/diagnostics": recorded_operations.Manager,
+    "copies/letters": recorded_copies.Letters,
+    "copies/doubts": recorded_copies.Doubts,
+    "copies/failover": recorded_copies.Failover,
+    "copies/wills": recorded_copies.Wills,
+    "copies/bridge": recorded_copies.Bridge,
+    "copies/takeover": recorded_copies.Takeover,
 }
 
 

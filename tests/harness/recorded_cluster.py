@@ -1,7 +1,7 @@
 """Clusters whose data directories and frames one program records, and another one reads."""
 import contextlib
 import functools
-import os
+import pathlib
 import select
 import shutil
 import socket
@@ -168,6 +168,12 @@ def check_tables(node):
     assert (config_api.limit_of(node), config_api.history(node)) == (11, ["applied"])
 
 
+def has_ended(pid):
+    with contextlib.suppress(OSError):
+        return ") Z " in pathlib.Path(f"/proc/{pid}/stat").read_text()
+    return True
+
+
 def record_cores(net, program, folder, creator=None):
     """Kills three cores at once. They have regular tables, and node a has a session with a replica."""
     with previous.fixed_ports(net, FIRST_PORT), cluster_of(net, program, "abc", etcd=True, **LOSSLESS) as cluster:
@@ -179,12 +185,10 @@ def record_cores(net, program, folder, creator=None):
         cluster.wait_agreed().wait_replicas().wait_drained()
         for node in cluster:
             node.freeze(mid_flight=True)
-        members = [os.pidfd_open(node.etcd_pid()) for node in cluster]
+        members = [node.etcd_pid() for node in cluster]
         for node in cluster:
             node.kill(mid_flight=True)
-        wait_until(lambda: len(select.select(members, [], [], 0)[0]) == len(members), 60, "the end of etcd")
-        for member in members:
-            os.close(member)
+        wait_until(lambda: all(map(has_ended, members)), 60, "the end of etcd")
         previous.pack(folder / "cores.tar.xz", net.folder, [node.data for node in cluster])
 
 

@@ -119,6 +119,7 @@ SIGNS = {
     "link_frame": entry(b"i/"),  # the filters of a remote node are stored as its frame
     "post_batch_times": entry(b"u/post/", rb"\x02"),
     "chunk_marks": entry(b"f/h/", rb"\x02"),
+    "chunk_context": file("/files/context/"),
     "chunk_section": file("/events/", b"PHSEC"),
     "chunk_journal": file("", b"^PHJRNL\x02"),
     "consumer_backup": file(r"\.backup$"),

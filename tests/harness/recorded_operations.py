@@ -134,7 +134,7 @@ class Logins(Backlog):
         self.port = self.net.ports.take()
         listener = {"name": "plain", "bind": f"127.0.0.1:{self.net.ports.take()}", "allow_anonymous": False}
         self.node = self.net.node("one", listener=[listener], api={"bind": f"127.0.0.1:{self.net.ports.take()}"},
-                                  broker={"jwt": {"jwks_url": f"http://127.0.0.1:{self.port}/keys"}})
+                                  broker={"jwt": {"jwks_url": f"http://127.0.0.1:{self.port}/keys", "no_audience": True}})
         self.node.host = "127.0.0.1"
 
     def fill(self):
