@@ -40,6 +40,17 @@ def test_a_node_that_was_never_upgraded_refuses_the_file(gateway, program):
     assert not boot(gateway, program)
 
 
+@pytest.mark.parametrize("release", previous.CONTINUED, ids=str)
+def test_each_upgrade_finds_its_own_file(gateway, program, tmp_path, release):
+    """The previous release has recorded another file, at the upgrade to it."""
+    previous.unpack(release.recordings / "site.tar.xz", tmp_path)
+    gateway.tables["node"]["data_dir"] = tmp_path / "far/data"
+    gateway.file.write_text(gateway.text(broker=UNSAFE))
+    assert boot(gateway, program), gateway.systemd.log()
+    gateway.file.write_text(gateway.text(broker=UNSAFE) + "# edited\n")
+    assert not boot(gateway, program)
+
+
 def test_the_found_file_starts_with_an_alarm_while_it_is_unchanged(upgraded, program):
     line = next(number for number, text in enumerate(upgraded.found.splitlines(), 1) if "meters/%c/#" in text)
     for _ in range(2):

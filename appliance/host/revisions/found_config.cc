@@ -43,7 +43,7 @@ bool is_finalized(const std::string& data_dir) {
   return io::read_data_level(io::store_directory(data_dir)).value_or(kCurrentLevel) == kCurrentLevel;
 }
 
-/// Returns an empty string if there is no store.
+/// Returns the first line of the record for this program; an empty string if there is no store.
 std::string newest_manifest(const std::string& data_dir) {
   std::string out;
   std::error_code failed;
@@ -51,7 +51,7 @@ std::string newest_manifest(const std::string& data_dir) {
        it.increment(failed))
     if (std::string name = it->path().filename(); name.starts_with("MANIFEST-"))
       if (std::pair(name.size(), name) > std::pair(out.size(), out)) out = std::move(name);
-  return out;
+  return out.empty() ? out : out + "@" + std::string(level_name(kCurrentLevel));
 }
 
 }  // namespace

@@ -1,14 +1,14 @@
 // FoundConfig: remembers the configuration that a node has found at its upgrade. A new release may refuse a file as
 // unsafe that the previous one accepted, and nobody may be there to repair it. So this file still starts.
 //
-// The record is the text file found-configuration in the data directory, which earlier releases ignore:
+// The record is the text file found-configuration in the data directory:
 //
-//   line 1   name of the store's manifest when this release last used the store
+//   line 1   name of the store's manifest when a release last used the store, then "@" and that release
 //   others   SHA-256 of settings::node_part() of each file that was found, in hexadecimal
 //
-// A start is an upgrade if the data is not finalized, and the record is missing or names another manifest. LevelDB
-// begins a new manifest whenever it is opened. So if a node is rolled back, gets another file, and is upgraded again,
-// the record shows that another program has run, although that program knows nothing of it.
+// A start is an upgrade if the data is not finalized, and the record is missing or names another manifest or release.
+// LevelDB begins a new manifest whenever it is opened. So if a node is rolled back, gets another file, and is upgraded
+// again, the record shows that another program has run, whether or not that program has written it.
 #pragma once
 
 #include <string>
