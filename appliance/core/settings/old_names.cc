@@ -1,4 +1,6 @@
 // Old names of keys, which schema.cc names with formerly(), and keys that no longer exist.
+#include "core/settings/old_names.h"
+
 #include <algorithm>
 #include <array>
 
@@ -8,12 +10,6 @@
 namespace ph::settings {
 namespace {
 
-/// Stored revisions and plans may still have such a key, so it is no error.
-struct DeletedKey {
-  std::string_view table;
-  std::string_view name;
-  std::string_view behaviour;
-};
 constexpr std::string_view kOldestFirst = "the oldest lines of a category are always sent first";
 constexpr std::array kDeletedKeys{
     DeletedKey{"upstream", "live_ratio", kOldestFirst},
@@ -65,6 +61,10 @@ void rename_keys(Value& value, std::string_view path, const TableInfo& info, Dia
 }
 
 }  // namespace
+
+std::span<const DeletedKey> deleted_keys() {
+  return kDeletedKeys;
+}
 
 void use_current_names(Value& root, Diagnostics& out) {
   for (const TableInfo& table : schema()) rename_keys(root, table.path, table, out);

@@ -56,7 +56,7 @@ void append_table(Value& table, const std::string& path, std::string& out) {
       continue;
     }
     const auto append_inner = [&](Value& row) {
-      // Operators append a [fleet] to the export. Other headers stay, because gateways store digests of these texts.
+      // Operators append a [fleet] to the export. Other headers stay: release 0.5.0 compares digests of these texts.
       const bool implied =
           name == "fleet" && !row.entries.empty() && std::ranges::all_of(row.entries, [](const Entry& in) {
             return find_table(full_name("fleet", in.key)) != nullptr;

@@ -14,6 +14,7 @@
 #include "base/log.h"
 #include "core/fleet/desired.h"
 #include "core/settings/fleet.h"
+#include "host/fleet/planned_texts.h"
 #include "host/fleet/removed_credentials.h"
 #include "host/helper/durable_file.h"
 #include "host/revisions/revert_timer.h"
@@ -125,6 +126,7 @@ Result<> FleetAgent::enter(Phase phase, std::string detail) {
     PH_TRY(sync_directory(std::filesystem::path(system_.config).parent_path()));
   PH_TRY(replace_file(path_, bytes, {0600, ::geteuid(), ::getegid()}));
   stored_ = std::move(bytes);
+  remove_unused_texts(system_.config, state_);
   return {};
 }
 
@@ -133,6 +135,8 @@ Result<> FleetAgent::enter(Phase phase, std::string detail) {
 Result<> FleetAgent::step() {
   PH_ASSIGN(config_, PlannedConfig::read(system_.config, system_.version));
   line_.socket = config_.settings.api.socket;
+  // A full disk must not stop the agent. Its next change of phase stores the renewed digests too.
+  if (keep_planned_texts(config_, state_) == Digests::renewed) (void)enter(state_.phase, state_.detail);
   if (state_.phase == Phase::applying) return state_.staged.empty() ? recover() : judge_version();
   if (config_.settings.fleet.allow.empty()) return {};
   if (state_.plan.name != config_.settings.node.name) state_ = {};  // the disk is a copy of another gateway's
@@ -211,9 +215,7 @@ Result<fleet::Plan> FleetAgent::accepted(ByteView bytes, uint64_t highest) const
 }
 
 bool FleetAgent::is_edited() const {
-  if (state_.base.empty()) return false;
-  const std::string in_file = config_.digest_of_keys(config_.text);
-  return in_file != state_.base && in_file != state_.narrowed;
+  return !state_.base.empty() && !has_planned_keys(config_, state_.base) && !has_planned_keys(config_, state_.narrowed);
 }
 
 /// Returns true until a plan with a configuration has passed.
@@ -434,7 +436,7 @@ Result<> FleetAgent::end_trial() {
   const AgentState::Previous& previous = state_.previous;
   const std::string& fault = state_.trial_failure;
   const std::string in_file = update::sha256(config_.text);
-  const bool back = in_file == previous.text || config_.digest_of_keys(config_.text) == state_.narrowed;
+  const bool back = in_file == previous.text || has_planned_keys(config_, state_.narrowed);
   if (state_.first || previous.text.empty() || (in_file != state_.applied && !back))
     return enter(Phase::alarmed, fault);
   if (config_.pending()) return config_.revert();

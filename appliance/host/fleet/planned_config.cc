@@ -135,11 +135,15 @@ Result<std::string> PlannedConfig::render(const fleet::Plan& plan, const Request
   settings::set_trust(tree, plan.trust, authorities);
   settings::Outcome checked = settings::parse_tree(tree, io::host_name(), std::move(diagnostics));
   io::check_files(checked);
+  const std::string keys = settings::write_tree(std::move(tree));
   std::string planned =
-      "# From a plan of the fleet. After a change of its keys, only a plan with --overwrite applies.\n\n" +
-      settings::write_tree(std::move(tree));
+      "# From a plan of the fleet. After a change of its keys, only a plan with --overwrite applies.\n\n" + keys;
   // The plan that has updated this gateway was signed by the previous release, and has the template that is in use.
-  if (planned == text) settings::tolerate_unsafe(checked);
+  // The node accepts an unsafe file only in the words in which it has found it, and this release may write others.
+  if (!settings::unsafe_errors(checked).empty() && keys == settings::write_tree(local)) {
+    settings::tolerate_unsafe(checked);
+    planned = text;
+  }
   PH_TRY(without_errors(checked.diagnostics));
   if (const auto absent = io::impossible_directories(planned, text); !absent.empty())
     return fail(fleet::kBadPlan, absent.front().message + "; " + absent.front().hint);
