@@ -12,7 +12,10 @@ constinit const uint8_t kRecordVersion = stored::version("config_log");
 constinit const char* const kLogKey = stored::prefix("config_log");
 
 bool Overlay::applies_to(const std::string& file) const {
-  return !keys.empty() && (file_keys.empty() || settings::differences(file_keys, settings::cluster_keys(file)).empty());
+  if (keys.empty()) return false;
+  // An earlier release may have stored a key that belongs to the node now, so this one selects the keys of both texts.
+  return file_keys.empty() ||
+         settings::differences(settings::cluster_keys(file_keys), settings::cluster_keys(file)).empty();
 }
 
 std::string Overlay::over(const std::string& file) const {
