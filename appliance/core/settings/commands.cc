@@ -1,5 +1,7 @@
 #include "core/settings/commands.h"
 
+#include <algorithm>
+#include <array>
 #include <string>
 
 #include "base/fill_template.h"
@@ -31,6 +33,14 @@ void check_command_count(size_t filters, Place place, Diagnostics& out) {
     out.error(place, "more than " + std::to_string(link::kCommandFiltersMax) + " filters for commands");
 }
 
+/// `fleet setup` of release 0.4.0 wrote these filters without `command_expiry`. They carry only commands, for which
+/// later releases write the same hour that the missing key stands for.
+bool is_grant_of_fleet_setup(const Peer& peer) {
+  constexpr std::array<std::string_view, 4> kFilters = {"gateways/{node}/commands/#", "spBv1.0/{node}/NCMD/#",
+                                                        "spBv1.0/{node}/DCMD/#", "spBv1.0/STATE/+"};
+  return std::ranges::equal(peer.commands, kFilters);
+}
+
 void check_grants(const Peer& peer, const At& at, Diagnostics& out) {
   if (at.has("topics") && peer.topics.empty() && at.value("topics")->is(Value::Kind::array))
     out.error(at.place("topics"), "`topics` is empty", "without the key, the peer may send all topics");
@@ -40,7 +50,7 @@ void check_grants(const Peer& peer, const At& at, Diagnostics& out) {
   for (size_t i = 0; i < peer.commands.size(); ++i)
     check_link_filter(peer.commands[i], nullptr, at.item("commands", i), out);
   // No default suits both a door, which must not open hours late, and a price list, which must arrive.
-  if (!peer.commands.empty() && !at.has("command_expiry"))
+  if (!peer.commands.empty() && !at.has("command_expiry") && !is_grant_of_fleet_setup(peer))
     out.unsafe(at.place("commands"), "`commands` needs `command_expiry`, the time for which they wait for the peer",
                R"(add command_expiry = "1h" for commands that must not run late, or "30d" for mirrored topics)");
   check_command_count(peer.send_commands.size(), at.place("send_commands"), out);

@@ -37,6 +37,26 @@ TEST(Hazards, an_agent_deletes_no_system_files_by_default) {
   EXPECT_EQ(check(agent("/home", "mode = \"spool\"\n")), "") << "the operator has chosen";
 }
 
+TEST(Hazards, the_grant_of_an_earlier_fleet_setup_keeps_its_hour_and_is_safe) {
+  const auto manager = [](const std::string& more) {
+    return kTls + R"([receiver]
+link = "*:3706"
+dir = "/var/lib/posthouse/events"
+[[route]]
+name = "all"
+to = ["files"]
+[[receiver.peer]]
+name = "shop-*"
+topics = ["alarms/#", "responses/#", "sensors/#", "gateways/{node}/#", "spBv1.0/{node}/#"]
+commands = ["gateways/{node}/commands/#", "spBv1.0/{node}/NCMD/#", "spBv1.0/{node}/DCMD/#", "spBv1.0/STATE/+")" +
+           more + "]\n[[listener]]\nbind = \"127.0.0.1:1883\"\n";
+  };
+  const Outcome outcome = parse(manager(""), "fra");
+  ASSERT_EQ(outcome.errors(), 0U) << outcome.to_string("f");
+  EXPECT_EQ(outcome.settings->receiver->peers[0].command_expiry, std::chrono::hours(1));
+  EXPECT_THAT(check(manager(", \"prices/#\"")), HasSubstr("error: `commands` needs `command_expiry`"));
+}
+
 TEST(Hazards, a_node_needs_a_component) {
   EXPECT_THAT(check(""), StartsWith("f:1:1: error: no component is configured; add [agent], [receiver], [[input]] or"));
   EXPECT_THAT(check("[node]\nname = \"n\"\n[log]\nlevel = \"info\"\n"), HasSubstr("no component is configured"));

@@ -3,15 +3,35 @@
 #include <algorithm>
 
 #include "base/release_features.h"
+#include "core/settings/at.h"
 #include "core/settings/document.h"
 #include "core/settings/parse.h"
+#include "core/settings/tree.h"
 
 namespace ph::host {
 namespace {
 
-// tools/lint/formats.py reads the rows, so each member but `used` is a literal. A row has this form:
-//   .name = "filters", .since = "0.6.0", .key = "route.filter", .restricts_access = true
-constexpr std::initializer_list<Feature> kFeatures = {};
+/// Returns true if a valid configuration grants commands without `command_expiry`, as `fleet setup` of release 0.4.0
+/// did. Release 0.5.0 finds that unsafe, so it would not start after any change of the file.
+bool omits_command_expiry(std::string_view configuration) {
+  const settings::Value root = settings::read_tree(configuration);
+  const settings::Value* const peers = settings::At{&root}.inner("receiver").value("peer");
+  const auto omits_it = [](const settings::Value& peer) {
+    const settings::Entry* const commands = peer.find("commands");
+    return commands && !commands->value.items.empty() && !peer.find("command_expiry");
+  };
+  return peers && std::ranges::any_of(peers->items, omits_it) &&
+         settings::parse(configuration, "posthouse").errors() == 0;
+}
+
+// tools/lint/formats.py reads the rows, so each member but `used` is a literal.
+constexpr std::initializer_list<Feature> kFeatures = {
+    {.name = "commands of `fleet setup` without an expiry; write the key with 1h",
+     .since = "0.6.0",
+     .key = "receiver.peer.command_expiry",
+     .restricts_access = false,
+     .used = omits_command_expiry},
+};
 
 /// Returns true if the key at `path` below `at` exists, and has `value` unless that is empty. Searches each element of
 /// an array.
