@@ -1,4 +1,5 @@
 """A real journald, in a mount namespace of its own."""
+import ctypes
 import fcntl
 import os
 import pathlib
@@ -11,6 +12,9 @@ from harness.waiting import wait_until
 JOURNALD = pathlib.Path("/usr/lib/systemd/systemd-journald")
 NEEDS = "needs root and journald"
 DATAGRAM_MAX = 100_000
+# From Linux's headers. A Python that was built for an old C library, as conda-forge's is, lacks them and os.memfd_create().
+MFD_ALLOW_SEALING, F_ADD_SEALS = 2, 1033
+ALL_SEALS = 0xF  # against writes, growth, shrinking and further seals
 
 
 def available():
@@ -46,10 +50,9 @@ class Journald:
                 if len(entry) <= DATAGRAM_MAX:
                     sender.send(entry)
                     continue
-                with open(os.memfd_create("entry", os.MFD_ALLOW_SEALING), "wb", buffering=0) as file:
+                with open(ctypes.CDLL(None).memfd_create(b"entry", MFD_ALLOW_SEALING), "wb", buffering=0) as file:
                     file.write(entry)
-                    fcntl.fcntl(file, fcntl.F_ADD_SEALS,
-                                fcntl.F_SEAL_SHRINK | fcntl.F_SEAL_GROW | fcntl.F_SEAL_WRITE | fcntl.F_SEAL_SEAL)
+                    fcntl.fcntl(file, F_ADD_SEALS, ALL_SEALS)
                     socket.send_fds(sender, [], [file.fileno()])
 
     def close(self):
