@@ -78,7 +78,7 @@ def results(request, tmp_path_factory):
         thread.result()
 
 
-@pytest.mark.parametrize("scenario, source, output", cases())
+@pytest.mark.parametrize("scenario, source, output", list(cases()))
 def test_job(results, scenario, source, output):
     if not can_run(source):
         pytest.skip(journald.NEEDS)
