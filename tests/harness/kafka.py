@@ -16,7 +16,7 @@ from harness.waiting import patience
 
 PRODUCE, FETCH, METADATA, SASL_HANDSHAKE, API_VERSIONS, INIT_PRODUCER_ID, SASL_AUTHENTICATE = 0, 1, 3, 17, 18, 22, 36
 # Error codes of the protocol. TRANSPORT makes the mock close the connection.
-CORRUPT_MESSAGE, TOPIC_DENIED, INVALID_TIMESTAMP, POLICY_VIOLATION = 2, 29, 32, 44
+CORRUPT_MESSAGE, TOPIC_DENIED, INVALID_TIMESTAMP, POLICY_VIOLATION, OUT_OF_ORDER = 2, 29, 32, 44, 45
 TRANSPORT, UNKNOWN_TOPIC, NOT_LEADER, TIMED_OUT, TOO_LARGE, NOT_ENOUGH_REPLICAS, AUTHENTICATION_FAILED = -195, 3, 6, 7, 10, 19, 58
 
 
@@ -153,7 +153,11 @@ class DenyingBroker(socketserver.ThreadingTCPServer):
             for _ in range(100_000):
                 frame = reader.read(struct.unpack(">i", reader.read(4))[0])
                 response = frame[4:8] + self.answer(struct.unpack(">h", frame[:2])[0], frame)
+                self.hold_answer(reader)
                 request.sendall(struct.pack(">i", len(response)) + response)
+
+    def hold_answer(self, reader):
+        pass
 
     def answer(self, api, frame):
         """In these versions, a length is one more than the number of items, and each structure ends with 0 tagged fields."""
@@ -219,12 +223,16 @@ class NumberingBroker(CreatingBroker):
         if api == PRODUCE:
             if threading.current_thread() in self.dead:
                 raise ConnectionResetError
-            batch = frame[frame.index(struct.pack(">h", len(self.topic)) + self.topic) + 2 + len(self.topic) + 12:]
-            numbers = struct.unpack(">qhii", batch[43:61])  # producer, epoch, first sequence number, records
+            batch, numbers = self.batch_of(frame)
             if numbers not in self.known:
                 self.known.add(numbers)
                 self.batches.append(batch)
         return super().answer(api, frame)
+
+    def batch_of(self, frame):
+        """Returns the batch of a request, and its producer, epoch, first sequence number and count of records."""
+        batch = frame[frame.index(struct.pack(">h", len(self.topic)) + self.topic) + 2 + len(self.topic) + 12:]
+        return batch, struct.unpack(">qhii", batch[43:61])
 
     def forget_future(self, at_once):
         """Has the next record of the present producer, as if its machine had sent it after a snapshot and has now resumed.
@@ -235,3 +243,36 @@ class NumberingBroker(CreatingBroker):
         for _, connection in self.connections if at_once else ():
             with contextlib.suppress(OSError):
                 connection.shutdown(socket.SHUT_RDWR)
+
+
+class ThrottlingBroker(NumberingBroker):
+    """Answers its first requests with the given errors, where 0 is none. It holds the first error until the producer has
+    sent its next request, so that one is always in flight behind it.
+
+    Like Kafka (KIP-98), it refuses a batch that leaves a gap in the sequence numbers of a known producer. The mock cluster
+    checks them only for transactions, and would store that batch ahead of the refused one."""
+
+    def __init__(self, topic, errors):
+        self.errors, self.expected, self.refused, self.holder = list(errors), {}, [], None
+        super().__init__(topic)
+
+    def hold_answer(self, reader):
+        if self.holder is threading.current_thread():
+            self.holder = None
+            reader.peek(1)
+
+    def answer(self, api, frame):
+        if api != PRODUCE:
+            return super().answer(api, frame)
+        producer, epoch, first, records = self.batch_of(frame)[1]
+        expected = self.expected.get((producer, epoch), first)
+        error = self.errors.pop(0) if self.errors else 0
+        if not error and first > expected:
+            error = OUT_OF_ORDER
+        if not error:
+            self.expected[producer, epoch] = max(expected, first + records)
+            return super().answer(api, frame)
+        if not self.refused:
+            self.holder = threading.current_thread()
+        self.refused.append(error)
+        return struct.pack(">ih", 1, len(self.topic)) + self.topic + struct.pack(">iihqqqi", 1, 0, error, -1, -1, 0, 0)

@@ -4,6 +4,7 @@ With $PH_SERVERS, the fixture `cluster` is Apache Kafka. test_kafka_real.py has 
 a gate, except for errors that only a mock can be told to return."""
 import collections
 import json
+import re
 import shutil
 import subprocess
 
@@ -132,13 +133,23 @@ def test_a_refused_timestamp_moves_to_a_header(net, mock, refusals):
     assert (record.get("ts", -1) == -1) == (refusals == 2)
 
 
-def test_throttling_by_errors_keeps_the_order(net, mock):
-    edge = edge_to(net, mock, message_max="16KiB")
-    mock.fail_requests(*[0, kafka.POLICY_VIOLATION, 0, 0] * 5)
-    lines = [f"line {n}" for n in range(5000)]
-    append(edge.source_dir / "a.log", text_of(lines))
-    wait_total(edge.start(), "delivered", len(lines), 60)
-    assert mock.values("a") == lines
+def test_throttling_by_errors_keeps_the_order(net):
+    broker = kafka.ThrottlingBroker("a", [0, kafka.POLICY_VIOLATION, 0, 0] * 5)
+    try:
+        keys = {"protocol": "kafka", "addresses": [f"kafka://127.0.0.1:{broker.port}"], "compress": "none",
+                "message_max": "16KiB"}
+        edge = net.node("edge", agent={}, routes=TO_KAFKA, upstreams={"kafka": keys})
+        # librdkafka sends a further request only while fewer than five records are in flight, so the first ones are large.
+        lines = [f"line {n}" + "x" * (6000 if n < 20 else 0) for n in range(5000)]
+        append(edge.source_dir / "a.log", text_of(lines[:1]))
+        wait_total(edge.start(), "delivered", 1)  # until its first answer, a topic has one request at a time
+        append(edge.source_dir / "a.log", text_of(lines[1:]))
+        wait_total(edge, "delivered", len(lines), 60)
+        assert [line.decode() for line in re.findall(rb"line \d+x*", b"".join(broker.batches))] == lines
+        assert broker.refused[:2] == [kafka.POLICY_VIOLATION, kafka.OUT_OF_ORDER], "no request followed the first error"
+        assert broker.refused.count(kafka.POLICY_VIOLATION) == 5
+    finally:
+        broker.end()
 
 
 def test_selftest_fails_while_no_advertised_broker_is_reachable(net, program, tmp_path):
