@@ -9,7 +9,8 @@ RULES = tomllib.loads((TREE / "tests/suite.toml").read_text())
 
 
 def matches(path, patterns):
-    return any(fnmatch.fnmatchcase(str(path.relative_to(TREE)), pattern) for pattern in patterns)
+    name = str(path.relative_to(TREE))
+    return any(fnmatch.fnmatchcase(name, pattern) for pattern in patterns)
 
 
 def test_no_file_imports_a_test_file():
