@@ -399,8 +399,11 @@ def test_a_client_that_sends_too_much_is_slowed_down_and_loses_nothing(gateway, 
     node = gateway(listener={"messages_rate": 200})
     sub = subscribe(node, "r")
     begin = time.monotonic()
-    subprocess.run(["mosquitto_pub", "-p", str(node.mqtt_port), "-t", "r", "-q", "1", "-l"],
-                   input="".join(f"m{n}\n" for n in range(600)), text=True, check=True, timeout=60)
+    # One write has all messages. On a busy machine, a client that waits for acknowledgements stays below the rate.
+    client = Client(node.mqtt_port, 4).connect("fast").send(*(wire.publish(4, "r", f"m{n}", 1, n + 1) for n in range(600)))
+    for n in range(600):
+        client.expect("puback", id=n + 1)
+    client.disconnect()
     took = time.monotonic() - begin
     sub.wait("r m599")
     lines = [line for line in sub.text().split("\n") if line.startswith("r m")]
@@ -413,7 +416,10 @@ def test_connections_beyond_their_rate_are_closed(gateway):
     node = gateway(listener={"connect_rate_max": 3})
     codes = [pub(node)[0] for _ in range(12)]
     assert codes.count(0) >= 3
-    wait_until(lambda: mqtt(node, "connections_over_rate") > 0 or pub(node)[0] is None, SECONDS)
+    burst = [Client(node.mqtt_port, 4) for _ in range(30)]  # on a busy machine, programs start more slowly than the rate
+    wait_until(lambda: mqtt(node, "connections_over_rate") > 0, SECONDS)
+    for client in burst:
+        client.drop()
     wait_until(lambda: pub(node)[0] == 0, SECONDS, "later they get in again")
 
 
@@ -421,7 +427,7 @@ def test_a_client_that_flaps_is_banned_for_a_while(gateway):
     node = gateway({"flapping_detect": {"enable": True, "disconnects_max": 4, "ban_time": "3s"}})
     for _ in range(4):
         assert pub(node, "a", None, "5", 1, "m", "-i", "nervous")[0] == 0
-    wait_until(lambda: pub(node, "a", None, "5", 1, "m", "-i", "nervous")[0] != 0, SECONDS)
+    wait_until(lambda: pub(node, "a", None, "5", 1, "m", "-i", "nervous")[0] != 0, SECONDS, step=0.02)
     assert pub(node, "a", None, "5", 1, "m", "-i", "calm")[0] == 0
 
     @eventually
