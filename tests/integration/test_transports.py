@@ -41,8 +41,10 @@ def gateway(request, tmp_path_factory):
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (min(hard, max(soft, 4096)), hard))
     net = Net(binary(), tmp_path_factory.mktemp("transports"), random.Random())
+    # On a busy machine a flood makes a worker lag. With the default lag_max, it would then refuse the next clients.
     node = gateway_of_each_kind(net, binary(), net.folder, {
-        "workers": 2, "subscriptions_max": SUBSCRIPTIONS, "connect_timeout": f"{getattr(request, 'param', WAIT)}s"})
+        "workers": 2, "subscriptions_max": SUBSCRIPTIONS, "connect_timeout": f"{getattr(request, 'param', WAIT)}s",
+        "overload_protection": {"lag_max": "60s"}})
     yield node
     print(node.log(whole=True)[-2500:])
     try:
@@ -253,7 +255,7 @@ def test_who_writes_too_slowly_has_the_time_that_everybody_has(node, others):
                 del writers[one]
         assert others()
         return counters(node)["connections"] == others.count
-    wait_until(all_ended, 10 * CONNECT_SECONDS)
+    wait_until(all_ended, 10 * CONNECT_SECONDS, step=0.02)
 
     @eventually
     def _():
