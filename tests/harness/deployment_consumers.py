@@ -34,7 +34,7 @@ class Subscriber(Consumer):
         self.subscribe(node.mqtt_port)
 
     def subscribe(self, port):
-        client = mqtt.Client(port, "subscriber", clean=False)
+        client = mqtt.Client(port, "subscriber", clean=False, reconnects=True)
         self.cleanup.callback(client.close)
         client.paho.reconnect_delay_set(1, 1)
         assert client.subscribe("out/#", 1) == [1]

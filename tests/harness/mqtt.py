@@ -1,20 +1,21 @@
 """A real MQTT client (paho) that stores received messages. Skips the test if paho is not installed."""
 import threading
-import weakref
 
 import pytest
 
 from harness.waiting import wait_until
 
 paho = pytest.importorskip("paho.mqtt.client")
-NEWEST = weakref.WeakValueDictionary()  # the clients by port and client id
 
 
 class Client:
-    """version: 3, 4 or 5. Everything that arrives is acknowledged at once by the library."""
+    """version: 3, 4 or 5. Everything that arrives is acknowledged at once by the library.
 
-    def __init__(self, port, client_id="", version=4, clean=True, expiry=None, connect=True, properties=None):
-        arguments = {"client_id": client_id, "protocol": version}
+    After a lost connection, the client stays away unless it `reconnects`. Otherwise it could return at any moment of the
+    test, and take the session from a new client with the same id."""
+
+    def __init__(self, port, client_id="", version=4, clean=True, expiry=None, connect=True, properties=None, reconnects=False):
+        arguments = {"client_id": client_id, "protocol": version, "reconnect_on_failure": reconnects}
         if version != 5:
             arguments["clean_session"] = clean
         if hasattr(paho, "CallbackAPIVersion"):
@@ -27,23 +28,8 @@ class Client:
         self.paho.on_message = self._message
         self.paho.on_subscribe = self._subscribed
         self.paho.on_publish = lambda client, data, mid, *more: self.published.setdefault(mid, True)
-        if client_id:
-            if earlier := NEWEST.get((port, client_id)):
-                earlier._give_way()
-            NEWEST[port, client_id] = self
         if connect:
             self.connect()
-
-    def stay_away(self):
-        """The client does not reconnect by itself after its next disconnection."""
-        self.paho.reconnect_delay_set(3600, 3600)
-
-    def _give_way(self):
-        """Paho reconnects by itself. After a restart of the node, it would take the session from the test's new client with
-        the same id, and that one would send its unacknowledged messages again."""
-        self.stay_away()
-        if self.paho.socket() is None:
-            self.close()
 
     def _connected(self, client, data, flags, reason, properties=None):
         self.connack = (flags, int(getattr(reason, "value", reason)), properties)

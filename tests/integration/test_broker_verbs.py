@@ -37,7 +37,6 @@ def test_clients_are_shown_and_disconnected(node):
     assert "plant/+/set" in text and "expiry_seconds" in text
     assert "CLIENTID_NOT_FOUND" in cli(node, "clients", "show", "other", code=1)
 
-    client.paho.reconnect_delay_set(60, 60)
     assert cli(node, "clients", "kick", "meter/7") == "disconnected meter/7\n"
     wait_until(lambda: not rows(node, "clients", "list")[0]["connected"], 20, node.status)
     assert rows(node, "subscriptions", "list", "--client", "meter/7"), "the session stays"  # once

@@ -97,7 +97,7 @@ def test_s6_a_spools_disk_is_filled_by_another_process(net, small_disk):
     edge.start()
     writers.append_lines(edge.source_dir / "clicks/1.log", "s", 0, 1000)
     wait_until(lambda: relay.route("all")["queued"] == 1000, 20)
-    publisher = client(relay.mqtt_port)
+    publisher = client(relay.mqtt_port, reconnects=True)  # with MQTT 3.1.1, the node refuses a message by closing
     publisher.publish("pay/1", b"before", qos=1)
     fill(relay.data / "ballast")
     pid = relay.pid

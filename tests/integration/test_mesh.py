@@ -28,7 +28,7 @@ def carried(nodes):
 
 
 def subscribers(nodes):
-    out = [mqtt.Client(one.mqtt_port, f"sub-{one.name}", clean=False) for one in nodes]
+    out = [mqtt.Client(one.mqtt_port, f"sub-{one.name}", clean=False, reconnects=True) for one in nodes]
     for one in out:
         assert one.subscribe("#", 1) == [1]
     return out

@@ -37,7 +37,7 @@ def test_a_plan_fails_if_the_clients_of_a_listener_cannot_return(shops, net):
     port, mistyped = net.ports.take(), net.ports.take()
     shops.roll_out(gateways, template=listening_at(port))
     assert shops.wait_phases("done")["detail"] == "unverified: listener devices has no client"
-    device = mqtt.Client(port, "till")
+    device = mqtt.Client(port, "till", reconnects=True)
     shops.roll_out(gateways, template=listening_at(port), site="harmless", confirm="5s")
     assert shops.wait_phases("done")["detail"] == ""
     for template in (listening_at(mistyped), listening_at(port, "allow_anonymous = false\n").replace("devices", "locked")):
@@ -45,7 +45,7 @@ def test_a_plan_fails_if_the_clients_of_a_listener_cannot_return(shops, net):
         assert f"listener devices had clients at 127.0.0.1:{port}" in shops.wait_phases("reverted")["detail"]
         assert shops.rollout()["state"] == "stopped"
         device.close()
-        device = mqtt.Client(port, "till")
+        device = mqtt.Client(port, "till", reconnects=True)
     shops.roll_out(gateways, "--clients-may-leave", template=listening_at(mistyped), confirm="5s")
     shops.wait_phases("done")
     device.close()
@@ -60,7 +60,7 @@ def shop_with_device(shops, port):
     gateways = shops.start_gateways("shop-1")
     shops.roll_out(gateways, template=listening_at(port))
     shops.wait_phases("done")
-    device = mqtt.Client(port, "till")
+    device = mqtt.Client(port, "till", reconnects=True)
     time.sleep(1)  # the API has the begin of a connection in seconds
     return gateways, device
 

@@ -45,7 +45,7 @@ class Shop:
         return applied.stderr
 
     def connect(self, name, password):
-        client = mqtt.Client(self.port, name, connect=False)
+        client = mqtt.Client(self.port, name, connect=False, reconnects=True)
         client.paho.username_pw_set(name, password)
         client.connect()
         return client

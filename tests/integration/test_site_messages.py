@@ -22,9 +22,7 @@ def shops(net):
 
 
 def clean_client(shops, node, name="", *filters):
-    """A client with a clean session, which does not connect again by itself."""
     client = mqtt.Client(node.mqtt_port, name, version=5, connect=False)
-    client.stay_away()
     shops.clients.append(client.connect())
     if filters:
         client.subscribe([(one, mqtt.paho.SubscribeOptions(qos=1)) for one in filters])
@@ -36,7 +34,6 @@ def device_with_will(shops, node, name, expiry=None, delay=0):
     will = Properties(PacketTypes.WILLMESSAGE)
     will.WillDelayInterval = delay
     client.paho.will_set(f"shops/shop-1/{name}", name, 1, retain=True, properties=will)
-    client.stay_away()
     shops.clients.append(client.connect())
 
 

@@ -45,7 +45,7 @@ class Client:
         self.acked, self.subscribed, self.connected = set(), set(), threading.Event()
         self.connack, self.is_cut = None, False
         args = {} if version == paho.MQTTv5 else {"clean_session": clean}
-        self.c = paho.Client(client_id=name, protocol=version, **args)
+        self.c = paho.Client(client_id=name, protocol=version, reconnect_on_failure=False, **args)
         self.version = version
         self.c.on_message = self._message
         self.c.on_connect = self._connect
@@ -254,7 +254,6 @@ class Paho(SharedBroker):
         first = self.client("same", version=paho.MQTTv5, expiry=60)
         gone = threading.Event()
         first.c.on_disconnect = lambda *args: gone.set()
-        first.c.reconnect_delay_set(60)
         second = self.client("same", version=paho.MQTTv5, clean=False, expiry=60)
         self.assertTrue(gone.wait(WAIT))
         self.assertEqual(second.connack[0]["session present"], 1)

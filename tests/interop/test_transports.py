@@ -108,7 +108,8 @@ class Client:
         self.messages, self.changed = [], threading.Condition()
         self.acked, self.connack = set(), None
         more = {} if version == paho.MQTTv5 else {"clean_session": clean}
-        self.c = paho.Client(client_id=name, protocol=version, transport="websockets" if "ws" in transport else "tcp", **more)
+        self.c = paho.Client(client_id=name, protocol=version, transport="websockets" if "ws" in transport else "tcp",
+                             reconnect_on_failure=False, **more)
         if transport in ("tls", "wss"):
             self.c.tls_set(program.ca)
         if will:
