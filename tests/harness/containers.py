@@ -11,6 +11,7 @@ import subprocess
 import sys
 
 from harness import namespaces
+from harness.node import binary
 from harness.waiting import patience, wait_until
 
 TREE = pathlib.Path(__file__).resolve().parents[2]
@@ -38,14 +39,21 @@ for device in null zero random urandom; do attach /dev/$device /dev/$device; don
 
 
 def own_root():
-    """Returns the Debian of this machine. A newer GCC points the link of libstdc++6 to a library that no package has."""
+    """Returns the Debian of this machine, with the C++ library that the program loads. That of GCC 16 is in no package."""
     sys.path.append(str(TREE / "tools/container"))
     from debian_root import DebianRoot
 
-    root = DebianRoot(pathlib.Path("/"))
-    for link in [path for path in root.owners if path.endswith("/libstdc++.so.6")]:
-        for path in link, link.removeprefix("/usr"):
-            root.owners.setdefault(root.resolve(path)[0], root.owners[link])
+    name = "/libstdc++.so.6"
+    listed = subprocess.check_output(["ldd", binary()], text=True).split()
+    loaded = os.path.realpath(next(word for word in listed if word.endswith(name)))
+
+    class OwnRoot(DebianRoot):
+        def resolve(self, path):
+            real, links = super().resolve(path)
+            return (loaded, links | {path: loaded}) if path.endswith(name) else (real, links)
+
+    root = OwnRoot(pathlib.Path("/"))
+    root.owners[loaded] = next(package for package in root.stanzas if package.startswith("libstdc++6:"))
     return root
 
 
