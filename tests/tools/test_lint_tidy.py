@@ -52,9 +52,10 @@ def project(tmp_path, monkeypatch):
     project, run = Project(tmp_path), tidy.Tidy.run
 
     def recording(self, names, checks):
-        if checks == "-clang-analyzer-*":
+        found = run(self, names, checks)
+        if checks == "-clang-analyzer-*" and all(finding.check != tidy.COMPILER for finding in found):
             project.units.append([name.removeprefix("src/") for name in names])
-        return run(self, names, checks)
+        return found
 
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
     monkeypatch.setattr(tidy.Tidy, "run", recording)

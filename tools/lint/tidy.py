@@ -1,7 +1,7 @@
 """Runs clang-tidy-22 on sources, tests and headers: on all in a few large units, and on each edited one by itself.
 
-clang-tidy matches its checks against all system headers too, also precompiled ones. That takes most of its time, and the files of
-a unit share it. A file by itself gets the static analyzer and the checks that other files of a unit can mislead.
+Parsing the system headers takes most of clang-tidy's time, and the files of a unit share it.
+A file by itself gets the static analyzer and the checks that other files of a unit can mislead.
 
 A file that has passed is checked again only if its text, its includes in the checkout, its flags, .clang-tidy, the code of this
 check or the package of clang-tidy changed.
@@ -89,6 +89,16 @@ class Tidy:
     def errors(self, names: list[str]) -> list[Finding]:
         return [finding for finding in self.run(names, ONLY_PARSE) if finding.check == COMPILER]
 
+    def findings(self, names: list[str]) -> list[Finding]:
+        """Returns the errors of the compiler, or else the findings of all checks but the analyzer."""
+        try:
+            found = self.run(names, f"-{ANALYZER}*")
+        except CannotCheck:  # a check can crash on code that does not compile
+            if errors := self.errors(names):
+                return errors
+            raise
+        return [finding for finding in found if finding.check == COMPILER] or found
+
     def causes(self, finding: Finding, names: list[str]) -> list[str]:
         """Returns the first source that the finding names, or else the files that include the first header that it names."""
         for path in sorted(finding.paths, key=lambda path: path.endswith(HEADERS)):
@@ -101,8 +111,8 @@ class Tidy:
         leaving = tidy_unit.redefining(self.root, names)
         self.waiting += leaving
         names = [name for name in names if name not in leaving]
-        while len(names) > 1 and (errors := self.errors(names)):
-            leaving = {name for error in errors for name in self.causes(error, names)}
+        while (found := self.findings(names)) and found[0].check == COMPILER and len(names) > 1:
+            leaving = {name for error in found for name in self.causes(error, names)}
             if len(leaving) in (0, len(names)):
                 if errors := self.errors(names[:1]):
                     # This is no clash. The other users of a broken header would only repeat its errors.
@@ -111,7 +121,6 @@ class Tidy:
                 leaving = set(names[len(names) // 2:])
             self.waiting += leaving
             names = [name for name in names if name not in leaving]
-        found = self.run(names, f"-{ANALYZER}*")
         doubtful = [finding for finding in found if finding.check in MISLED and finding.paths[0] in self.flags and len(names) > 1]
         found = [finding for finding in found if finding not in doubtful]
         for name, rule in dict.fromkeys((finding.paths[0], finding.check) for finding in doubtful):
