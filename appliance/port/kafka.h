@@ -1,8 +1,8 @@
 // Kafka: an idempotent producer that waits for all replicas. io/ implements it with librdkafka, whose threads the
 // simulator cannot run. All calls and callbacks are on the event plane's loop.
 //
-// A producer retries temporary errors for ever, without duplicates and in order. Kafka accepts or refuses whole
-// batches, so a refusal names each record of the batch.
+// A producer retries temporary errors without duplicates and in order, for at least 20 s. Kafka accepts or refuses
+// whole batches, so a refusal names each record of the batch.
 #pragma once
 
 #include <cstdint>
@@ -80,6 +80,7 @@ struct KafkaReport {
   WallTime time{};            // stored: the timestamp, which is the broker's own with LogAppendTime
   size_t batch_bytes = 0;     // too_large: about the size of the batch before compression
   bool alone = false;         // too_large: the batch has no other record
+  bool given_up = false;      // interrupted: the retries are used up, and the producer goes on with the next batch
 };
 
 struct KafkaState {

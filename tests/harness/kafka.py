@@ -1,4 +1,5 @@
 """The mock cluster of librdkafka (rdkafka_mock.h), kcat as its consumer, and a gate with TLS and SASL before it."""
+import collections
 import contextlib
 import ctypes
 import json
@@ -10,6 +11,7 @@ import ssl
 import struct
 import subprocess
 import threading
+import time
 
 from harness.node import binary
 from harness.waiting import patience
@@ -276,3 +278,19 @@ class ThrottlingBroker(NumberingBroker):
             self.holder = threading.current_thread()
         self.refused.append(error)
         return struct.pack(">ih", 1, len(self.topic)) + self.topic + struct.pack(">iihqqqi", 1, 0, error, -1, -1, 0, 0)
+
+
+class ShortBroker(NumberingBroker):
+    """Lacks replicas while `short` is set. `refused` has the times of these requests, by producer and first sequence number."""
+
+    def __init__(self, topic):
+        self.short, self.refused = True, collections.defaultdict(list)
+        super().__init__(topic)
+
+    def answer(self, api, frame):
+        if api != PRODUCE or not self.short:
+            return super().answer(api, frame)
+        producer, _, first, _ = self.batch_of(frame)[1]
+        self.refused[producer, first].append(time.monotonic())
+        name = struct.pack(">h", len(self.topic)) + self.topic
+        return struct.pack(">i", 1) + name + struct.pack(">iihqqqi", 1, 0, NOT_ENOUGH_REPLICAS, -1, -1, 0, 0)

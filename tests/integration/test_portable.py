@@ -1,7 +1,9 @@
 """The program of the portable archive in a root that has no other library or program. PH_PORTABLE names an archive of
 `tools/dev package --portable`; without it, the tests make one of the program under test and the libraries of this machine.
 tests/package/try_portable.py tests the install script."""
+import itertools
 import os
+import re
 import shutil
 import socket
 import ssl
@@ -117,3 +119,26 @@ def test_a_node_survives_a_broker_that_lists_the_partitions_of_a_denied_topic(ne
         cluster.end()
     checked = edge.command("config", "check", str(edge.config_path), seconds=120)
     assert checked.returncode == 0 and "librdkafka" not in checked.stdout, checked
+
+
+def test_each_retry_of_a_record_waits_for_its_backoff(net, pki):
+    """The backoff of the archive's librdkafka overflows at the 26th retry, which would follow the 25th at once."""
+    if "PH_PORTABLE" not in os.environ and kafka.library_version() < (2, 10):
+        pytest.skip("this build has a librdkafka that the archive does not ship")
+    lines, broker = [f"line {number:03}" for number in range(100)], kafka.ShortBroker("short")
+    try:
+        keys = {"protocol": "kafka", "addresses": [f"kafka://127.0.0.1:{broker.port}"], "compress": "none"}
+        edge = net.node("edge", agent={}, routes=[{"name": "all", "to": ["kafka"]}], upstreams={"kafka": keys})
+        append(edge.source_dir / "short.log", text_of(lines))
+        edge.start(120)
+        # The first producer ends when the topic is parked.
+        wait_until(lambda: sum(len(times) for (producer, _), times in list(broker.refused.items()) if producer > 1) > 28,
+                   180, edge.log, step=0.2)
+        broker.short = False
+        wait_total(edge, "delivered", len(lines), 120)
+    finally:
+        broker.end()
+    waits = [later - earlier for times in broker.refused.values() for earlier, later in itertools.pairwise(times)]
+    assert min(waits) >= 0.08  # the first backoff with its jitter; a slow machine only makes it longer
+    assert re.findall(rb"line \d{3}", b"".join(broker.batches)) == [line.encode() for line in lines]
+    assert broker.producers == 2, "a parked topic must not end further producers, which all topics share"

@@ -96,6 +96,20 @@ bool is_unknown_topic(rd_kafka_resp_err_t error) {
          error == RD_KAFKA_RESP_ERR__UNKNOWN_PARTITION;
 }
 
+/// Returns true for the errors that count as retries. A record gets one as its report only after its last retry.
+bool is_retried(rd_kafka_resp_err_t error) {
+  static constexpr std::array kErrors = {RD_KAFKA_RESP_ERR__TRANSPORT,
+                                         RD_KAFKA_RESP_ERR__SSL,
+                                         RD_KAFKA_RESP_ERR__MSG_TIMED_OUT,
+                                         RD_KAFKA_RESP_ERR_REQUEST_TIMED_OUT,
+                                         RD_KAFKA_RESP_ERR_INVALID_MSG,
+                                         RD_KAFKA_RESP_ERR_NOT_ENOUGH_REPLICAS,
+                                         RD_KAFKA_RESP_ERR_NOT_ENOUGH_REPLICAS_AFTER_APPEND,
+                                         RD_KAFKA_RESP_ERR_KAFKA_STORAGE_ERROR,
+                                         RD_KAFKA_RESP_ERR_COORDINATOR_LOAD_IN_PROGRESS};
+  return std::ranges::contains(kErrors, error);
+}
+
 int64_t timeout_ms(const port::KafkaOptions& from) {
   return std::clamp<int64_t>(std::chrono::ceil<std::chrono::milliseconds>(from.request_timeout).count(), 1000, 300'000);
 }
@@ -130,6 +144,7 @@ Properties producer_properties(const port::KafkaOptions& from) {
           {"enable.gapless.guarantee", from.ends_at_refusal ? "true" : "false"},
           {"max.in.flight", from.one_request ? "1" : "5"},
           {"message.timeout.ms", "0"},
+          {"retries", std::to_string(kafka_library_retries_max(kafka_library_version()))},
           {"compression.type", from.compression},
           {"batch.size", std::to_string(std::min(from.batch_bytes, from.batch_limit))},
           {"message.max.bytes", std::to_string(from.batch_bytes + 1024)},
@@ -484,6 +499,7 @@ class KafkaClient::Producer final : public port::KafkaProducer {
       report.time = from_unix_ms(kafka().rd_kafka_message_timestamp(message, nullptr));
       report.batch_bytes = bytes;
       report.alone = batch.size() == 1;
+      report.given_up = is_retried(message->err);
       handler_.on_report(report);
     }
     return batch.size();

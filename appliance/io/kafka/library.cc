@@ -12,7 +12,7 @@ namespace ph::io {
 namespace {
 
 constexpr ErrorCode kNoLibrary{"kafka.no_library"};
-// No tool finds this name in the program, so firmware/debian/package.cmake and tools/container/elf.py repeat it.
+// No tool finds this name in the program, so tools/container/elf.py repeats it.
 constexpr const char* kLibraryFile = "librdkafka.so.1";
 
 KafkaFunctions loaded_functions;  // constant once `functions_ready` is set
@@ -73,6 +73,13 @@ std::optional<std::string> kafka_library_crashes(uint32_t version) {
   return fmt::format("librdkafka {}.{}.{} can crash the node if {}a broker lists partitions for a topic with an error",
                      version >> 24U, (version >> 16U) & 0xffU, (version >> 8U) & 0xffU,
                      version >= kTopicIdsSince ? "a topic is deleted and created again, or if " : "");
+}
+
+// These versions double the backoff of 100 ms in 32 bits. The 26th retry overflows them, and does not wait.
+int32_t kafka_library_retries_max(uint32_t version) {
+  constexpr uint32_t kDoublesSince = 0x02030000;
+  constexpr uint32_t kRepairedSince = 0x02110000;
+  return version >= kDoublesSince && version < kRepairedSince ? 25 : INT32_MAX;
 }
 
 }  // namespace ph::io

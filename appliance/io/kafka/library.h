@@ -1,6 +1,6 @@
 // Loads librdkafka at its first use, and knows its version and its crashes. On Debian 13 the library needs 31 others,
 // such as curl, GnuTLS and Kerberos. If the program were linked with it, each command and each node would load them.
-// The Debian packages load the library of their system, so only the running program can report its version.
+// A build from source loads the library of its system, so only the running program can report its version.
 #pragma once
 
 #include <cstdint>
@@ -22,5 +22,8 @@ uint32_t kafka_library_version();
 
 /// Returns a sentence that names the cases in which this version crashes the process, or nullopt if none is known.
 std::optional<std::string> kafka_library_crashes(uint32_t version);
+
+/// Returns the number of retries of a record up to which this version computes the right backoff.
+int32_t kafka_library_retries_max(uint32_t version);
 
 }  // namespace ph::io

@@ -17,5 +17,15 @@ TEST(KafkaLibrary, a_recreated_topic_is_named_only_from_2_4) {
     EXPECT_TRUE(kafka_library_crashes(version).value_or("").contains("deleted and created again")) << version;
 }
 
+TEST(KafkaLibrary, retries_are_limited_only_where_their_backoff_overflows) {
+  for (const uint32_t version : {0x020300ffU, 0x020e02ffU, 0x021000ffU}) {
+    const int32_t retries = kafka_library_retries_max(version);
+    EXPECT_LE(int64_t{100} << (retries - 1), INT32_MAX) << version;
+    EXPECT_GT(int64_t{100} << retries, INT32_MAX) << version;
+  }
+  for (const uint32_t version : {0x020002ffU, 0x021100ffU})
+    EXPECT_EQ(kafka_library_retries_max(version), INT32_MAX) << version;
+}
+
 }  // namespace
 }  // namespace ph::io

@@ -157,6 +157,12 @@ void KafkaUpstream::on_report(const port::KafkaReport& report) {
   flight.topic.proven = false;
   flight.topic.begun.clear();
   flight.answer.uncertain += report.maybe_stored;
+  // Later batches of the partition would overtake this one, so the producer ends. In the next one, the topic sends one
+  // record for each partition until it stores something. That producer can stay, and other topics are not interrupted.
+  if (report.given_up && !std::exchange(flight.topic.abandoned, true) && !ended_at_) {
+    ended_at_ = loop.now();
+    wake();
+  }
   if (report.outcome == interrupted && flight.answer.outcome != post::Outcome::accepted) return;
   const bool explained = report.outcome == too_large && limit_batches(flight, report);
   if (explained && report.alone && !options_.producer.ends_at_refusal) {

@@ -84,7 +84,7 @@ class KafkaUpstream final : public DeliveryProtocol, private port::KafkaHandler 
   enum class Stamp : uint8_t { original, now, none };
   struct Topic {
     bool proven = false;     // this producer has stored a record
-    bool abandoned = false;  // a producer has been ended because of its silence
+    bool abandoned = false;  // a producer has been ended because it stored nothing
     size_t exclusive = 0;    // requests
     size_t records = 0;      // in the producer
     Stamp stamp = Stamp::original;

@@ -47,16 +47,18 @@ class KafkaModel : public port::Kafka {
       const std::vector<Record> batch(queue.begin(), end);
       const bool bad =
           refuses_all || std::ranges::any_of(batch, [](const Record& r) { return r.value.contains("bad"); });
-      const Outcome outcome = ended_ && begun_.contains(topic) ? Outcome::interrupted
-                              : bytes > topic_bytes_max        ? Outcome::too_large
-                              : missing.contains(topic)        ? Outcome::no_topic
-                              : bad                            ? Outcome::refused
-                                                               : Outcome::stored;
+      const bool given_up = hopeless_batches[topic] > 0;
+      const Outcome outcome = given_up || (ended_ && begun_.contains(topic)) ? Outcome::interrupted
+                              : bytes > topic_bytes_max                      ? Outcome::too_large
+                              : missing.contains(topic)                      ? Outcome::no_topic
+                              : bad                                          ? Outcome::refused
+                                                                             : Outcome::stored;
       if (silent) continue;
       queue.erase(queue.begin(), end);
+      hopeless_batches[topic] -= given_up;
       for (const Record& record : batch) {
         if (outcome == Outcome::stored) stored[topic].push_back(record.value);
-        handler_->on_report({record.tag, outcome, false, "the reason", 0, {}, bytes, batch.size() == 1});
+        handler_->on_report({record.tag, outcome, false, "the reason", 0, {}, bytes, batch.size() == 1, given_up});
       }
       if (outcome == Outcome::stored) begun_.insert(topic);
       if ((outcome == Outcome::refused || outcome == Outcome::too_large) && ends_) end_producer();
@@ -68,6 +70,7 @@ class KafkaModel : public port::Kafka {
 
   std::map<std::string, Values> stored;
   std::set<std::string> missing, offline;
+  std::map<std::string, int> hopeless_batches;  // the next ones of a topic, which use up their retries
   size_t topic_bytes_max = SIZE_MAX;
   ptrdiff_t batch_max = 5000;
   bool up = true, silent = false, refuses_all = false;
@@ -304,6 +307,30 @@ TEST_F(KafkaUpstreamTest, a_topic_that_waits_for_a_failover_leaves_the_window_to
   run(2s);
   EXPECT_EQ(kafka.stored["a"], good);
   EXPECT_EQ(upstream->status().receivers.at(0).connects, 1U);
+}
+
+TEST_F(KafkaUpstreamTest, no_batch_overtakes_one_whose_retries_are_used_up) {
+  options.records.key = "{category}";
+  start();
+  Values good = add("a", 0, 1);
+  run(1s);
+  kafka.batch_max = 1;
+  kafka.hopeless_batches["a"] = 1;
+  for (std::string& line : add("a", 1, 5)) good.push_back(std::move(line));
+  run(10s);
+  EXPECT_EQ(kafka.stored["a"], good);
+}
+
+TEST_F(KafkaUpstreamTest, a_topic_that_keeps_using_up_its_retries_ends_only_one_producer) {
+  options.records.key = "{category}";
+  kafka.batch_max = 1;
+  kafka.hopeless_batches["a"] = 5;
+  const Values good = add("a", 0, 5), other = add("b", 0, 5);
+  start();
+  run(2min);
+  EXPECT_EQ(kafka.stored["a"], good);
+  EXPECT_EQ(kafka.stored["b"], other);
+  EXPECT_EQ(upstream->status().receivers.at(0).connects, 2U);
 }
 
 TEST_F(KafkaUpstreamTest, the_number_of_topics_in_use_has_a_limit) {
