@@ -53,6 +53,12 @@ if(CMAKE_CXX_COMPILER_ID STREQUAL GNU)
   endif()
   add_compile_options(-Wno-maybe-uninitialized)  # false findings in the destructors of std::set and std::shared_ptr
   add_link_options(-Wno-maybe-uninitialized)     # with link-time optimization they appear there
+  if(CMAKE_INTERPROCEDURAL_OPTIMIZATION)
+    # False findings of these kinds vary with the optimizer, as in std::string and std::variant, and must not stop a release.
+    set(unreliable -Wno-restrict -Wno-stringop-overflow -Wno-stringop-overread -Wno-array-bounds -Wno-dangling-reference)
+    add_compile_options(${unreliable})
+    add_link_options(${unreliable})
+  endif()
   # The garbage collection of the compiler starts at twice this size (KiB) instead of 256 MB, so that two processes fit
   # into 4 GB.
   add_compile_options("SHELL:--param ggc-min-heapsize=500000")
