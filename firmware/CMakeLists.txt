@@ -1,17 +1,18 @@
 # Files for the system around the program, in the directories of systemd. Units that only the appliance image uses are a
 # component of their own, which the Debian package omits; they have the condition below.
+# tools/container/debian_package.py configures this folder alone, because it has a compiled program already.
+cmake_minimum_required(VERSION 4.4)
+project(posthouse_firmware LANGUAGES NONE)
+cmake_path(GET CMAKE_CURRENT_SOURCE_DIR PARENT_PATH tree)
+
 set(PH_FOR_IMAGE "\nConditionPathExists=/usr/lib/posthouse/appliance\n")
 file(GLOB units CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/systemd/*)
 foreach(unit IN LISTS units)
   file(READ ${unit} text)
-  cmake_path(GET unit FILENAME name)
   if(text MATCHES "${PH_FOR_IMAGE}")
     install(FILES ${unit} DESTINATION lib/systemd/system COMPONENT appliance)
-    continue()
-  endif()
-  install(FILES ${unit} DESTINATION lib/systemd/system)
-  if(text MATCHES "\n\\[Install\\]\n")
-    string(APPEND PH_UNITS " ${name}")
+  else()
+    install(FILES ${unit} DESTINATION lib/systemd/system)
   endif()
 endforeach()
 install(FILES sysusers.d/posthouse.conf DESTINATION lib/sysusers.d)
@@ -25,7 +26,7 @@ install(FILES ../config/posthouse.toml ../config/edge.toml ../config/relay.toml 
         DESTINATION share/doc/posthouse/examples)
 install(CODE "
   file(REMOVE_RECURSE \"${CMAKE_CURRENT_BINARY_DIR}/pages\")
-  execute_process(COMMAND \"${CMAKE_COMMAND}\" \"-DTREE=${PROJECT_SOURCE_DIR}\" \"-DFOLDER=${CMAKE_CURRENT_BINARY_DIR}/pages\"
+  execute_process(COMMAND \"${CMAKE_COMMAND}\" \"-DTREE=${tree}\" \"-DFOLDER=${CMAKE_CURRENT_BINARY_DIR}/pages\"
                           -P \"${CMAKE_CURRENT_SOURCE_DIR}/install_manual.cmake\" COMMAND_ERROR_IS_FATAL ANY)
 ")
 install(DIRECTORY ${CMAKE_CURRENT_BINARY_DIR}/pages/ DESTINATION share/doc/posthouse)
@@ -43,5 +44,3 @@ if(TARGET posthouse AND NOT CMAKE_CROSSCOMPILING)
     file(INSTALL \"\${folder}/posthouse\" DESTINATION \"\${CMAKE_INSTALL_PREFIX}/share/bash-completion/completions\")
   ")
 endif()
-
-include(debian/package.cmake)

@@ -2,9 +2,8 @@
 # Runs tools/dev on another Debian release, in a chroot that mmdebstrap creates once and keeps outside of the tree. Each run
 # has a new copy of the tree, with its uncommitted changes. The mounts are in a separate namespace and vanish with it.
 #   tools/debian.sh RELEASE test [ARGUMENT...]        RELEASE: 12, 13
-#   tools/debian.sh RELEASE package [ARGUMENT...]     writes build/package/posthouse_VERSION_ARCH.deb
 #   tools/debian.sh RELEASE readme                    runs the two commands of the README in a clean system
-#   tools/debian.sh RELEASE try PACKAGE               installs, uses, removes and purges a package in a clean system
+#   tools/debian.sh RELEASE try PACKAGE               installs, uses, upgrades to and purges a package in a clean system
 # The mirrors, the transport options of apt, the certificate authorities and the compiler cache are those of this machine.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -50,8 +49,10 @@ if [ ! -e "$root/.ready" ]; then
 fi
 
 if [ "$verb" = try ]; then
-  exec "${as_root[@]}" unshare --mount --fork --pid --kill-child -- \
-    "$python_environment/bin/python3" tests/package/try_package.py "$root" "$(readlink -f "${1:?package}")"
+  tools/install.sh demo package
+  previous=$(python3 tests/package/previous_package.py "$release")
+  exec "${as_root[@]}" unshare --mount-proc --fork --pid --kill-child -- \
+    "$python_environment/bin/python3" tests/package/try_package.py "$root" "$(readlink -f "${1:?package}")" "$previous"
 fi
 
 clean=$root
@@ -101,7 +102,3 @@ command=(tools/dev "$verb" "$@")
 [ "$verb" != readme ] || command=(tests/package/try_readme.sh)
 "${as_root[@]}" unshare --mount --fork --pid --kill-child -- bash -c "$(declare -f enter); enter \"\$@\"" bash "$root" "$compiled" \
   "${security/trixie/$suite}" "${variables[@]}" bash -ec 'update-ca-certificates >/dev/null; "$@"; exit' bash "${command[@]}"
-if [ "$verb" = package ]; then
-  mkdir -p build/package
-  cp "$root"/src/build/package/*.deb build/package/
-fi

@@ -40,7 +40,6 @@ sign_of() {
     u-boot-qemu) echo file /usr/lib/u-boot/qemu_arm64 ;;
     binutils) echo program readelf ;;
     default-jre-headless) echo program java ;;
-    dpkg-dev) echo program dpkg-shlibdeps ;;
     e2fsprogs) echo program mkfs.ext4 ;;
     fail2ban) echo program fail2ban-regex ;;
     iproute2) echo program ip ;;
@@ -55,6 +54,7 @@ sign_of() {
     qemu-utils) echo program qemu-img ;;
     rsyslog) echo program rsyslogd ;;
     systemd) echo program systemctl ;;
+    systemd-container) echo program systemd-nspawn ;;
     universal-ctags) echo program ctags ;;
     etcd-server | groff-base | ninja-build | xz-utils) echo program "${1%-*}" ;;
     *) echo program "$1" ;;

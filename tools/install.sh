@@ -39,7 +39,7 @@ demo=(curl mosquitto-clients procps iproute2)
 lint=(git shellcheck clang-format-22 clang-tidy-22 universal-ctags ca-certificates)
 fuzz=(clang-22 libclang-rt-22-dev llvm-22)
 chroot=(mmdebstrap debian-archive-keyring)
-package=(dpkg-dev file)
+package=(dpkg ninja-build systemd-container)
 image=(mmdebstrap debian-archive-keyring genisoimage qemu-system-x86 qemu-system-arm qemu-utils ovmf qemu-efi-aarch64 swtpm mtools zstd
   socat u-boot-qemu mosquitto-clients curl cpio kmod openssl openssh-client)
 container=(mmdebstrap debian-archive-keyring "${containers[@]}")

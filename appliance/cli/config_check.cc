@@ -77,7 +77,7 @@ void check_kafka_library(settings::Outcome& outcome) {
                              {loaded ? settings::Severity::note : settings::Severity::error,
                               {},
                               fmt::format("upstream \"{}\" uses Kafka, and {}", kafka->name, *fault),
-                              "install librdkafka 2.10 or later, or use the portable archive"});
+                              "install librdkafka 2.10 or later, or use the Debian package or the portable archive"});
 }
 
 /// These are only notes, because the file may be for another machine, or for a card that is about to be inserted.

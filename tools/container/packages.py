@@ -26,7 +26,7 @@ def fresh_root(architecture: str) -> Iterator[DebianRoot]:
     wanted = ["ca-certificates", "tzdata", *(f"{package}:{debian}" for package in ["etcd-server", *LIBRARIES])]
     with roots.locked(name):
         (roots.CACHE / f"{name}.packages").unlink(missing_ok=True)
-        folder = roots.make_alone(name, sorted({"amd64", debian}), wanted)
+        folder = roots.make_alone(name, sorted({roots.DEBIAN[roots.NATIVE], debian}), wanted)
         kafka_library.install(folder, architecture)
         root = DebianRoot(folder)
         kafka_library.require_repaired({found["Package"]: found["Version"] for found in map(fields, root.stanzas.values())})

@@ -1,4 +1,4 @@
-"""The librdkafka of images, container and portable archive: a pinned package of a later Debian suite.
+"""The librdkafka of packages, portable archive, container and images: a pinned package of a later Debian suite.
 
 The version of Debian 13 crashes the node. appliance/service/kafka/docs/README.md has the decision.
 """

@@ -44,7 +44,7 @@ def build(architecture, version):
     subprocess.run(["cmake", f"-DFOLDER={folder}/dashboard", "-P", roots.TREE / "tools/dashboard.cmake"], check=True)
     configure = ["/cmake/bin/cmake", "--preset", "release", "-B", "/build", "-DPH_BENCH=OFF", f"-DPH_VERSION={version}",
                  "-DPH_DASHBOARD_FILES=/build/dashboard/files.cc"]
-    if architecture == "arm64":
+    if architecture != roots.NATIVE:
         configure.append("-DCMAKE_TOOLCHAIN_FILE=/src/tools/image/arm64.cmake")
     jobs = os.environ.get("PH_JOBS") or str(os.cpu_count())
     script = 'cd /src; "$@" >/build/configure.log 2>&1 || { cat /build/configure.log; exit 1; }; ' \
@@ -52,7 +52,7 @@ def build(architecture, version):
     mounts = [(roots.TREE, "/src", False), (folder, "/build", True), (compiled, "/ccache", True),
               (roots.cmake(), "/cmake", False)]
     roots.run_in(root, ["sh", "-ec", script, "sh", *configure], mounts, {"CCACHE_DIR": "/ccache", "CCACHE_BASEDIR": "/src"})
-    strip = "aarch64-linux-gnu-strip" if architecture == "arm64" else "strip"
+    strip = "aarch64-linux-gnu-strip" if architecture != roots.NATIVE else "strip"
     roots.run_in(root, [strip, "--strip-all", "-o", "/build/posthouse.stripped", "/build/posthouse"], mounts)
     fresh = kept.with_suffix(".new")
     shutil.copyfile(folder / "posthouse.stripped", fresh)

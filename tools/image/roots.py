@@ -17,6 +17,7 @@ CACHE = pathlib.Path(os.environ.get("PH_IMAGE_CACHE") or TREE / "build/image-cac
 SUITE = "trixie"
 SECURITY_MIRROR = "http://security.debian.org/debian-security"  # if this machine uses none
 DEBIAN = {"x86-64": "amd64", "arm64": "arm64"}
+NATIVE = "arm64" if os.uname().machine == "aarch64" else "x86-64"
 
 TOOLS = """apt-utils binutils ca-certificates cpio cryptsetup-bin debian-archive-keyring dosfstools e2fsprogs erofs-utils dpkg-dev fdisk
 file kmod mkosi mtools openssl python3-pefile qemu-user-static reprepro systemd systemd-boot systemd-boot-efi
@@ -102,8 +103,10 @@ def tools():
 
 
 def compiler(architecture):
-    if architecture == "x86-64":
-        return make("compiler-x86-64", ["amd64"], COMPILER + LIBRARIES)
+    if architecture == NATIVE:
+        return make(f"compiler-{architecture}", [DEBIAN[architecture]], COMPILER + LIBRARIES)
+    if architecture != "arm64":
+        raise SystemExit(f"tools/dev: only a machine with {architecture} compiles for it; use --arch {NATIVE}")
     foreign = [package if package == "libcli11-dev" else f"{package}:arm64"  # the same for all architectures
                for package in LIBRARIES + ["libc6-dev", "libstdc++-14-dev"]]
     return make("compiler-arm64", ["amd64", "arm64"], COMPILER + ["g++-aarch64-linux-gnu", *foreign])
