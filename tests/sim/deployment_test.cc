@@ -238,6 +238,7 @@ TEST(Deployments, seeds_of_the_sample_that_once_failed) {
       67001956,  // the same
       68001707,  // the same
       70000784,  // the files of a log take different connections to an LSD server
+      92000284,  // a surplus was measured against the outdated count of a clone
   };
   std::map<std::string, uint64_t> totals;
   for (const uint64_t seed : kSeeds)

@@ -162,6 +162,7 @@ class Comparison {
   ///   the origin has another run                                        turns its surplus into a doubt
   ///   its count has fallen, or its run is no successor                  notes a break
   ///   its clock is set back, which explains a doubt                     drops the doubt, and notes a break
+  ///   there is a break                                                  turns the surplus into a doubt
   ///   the origin has caught up, 30 s after a break                      closes the period, and begins a new baseline
   void update_finding() {
     const uint64_t sent = latest_.hops.front().sent;
@@ -174,6 +175,9 @@ class Comparison {
     // A restarted relay may repeat an earlier watermark, but that has a lower count too.
     if (passed && passed->made_ms + kNoticeMs < doubt_.closed_ms && passed->sent == finding_.sent_in_run)
       doubt_ = {.broken_ms = circumstances_.now_ms, .closed_ms = passed->made_ms, .lost_ms = doubt_.lost_ms};
+    // The surplus may be from a time when a clone was not noticed yet, and the signs of life of one machine made the
+    // outdated count of the other one look final.
+    if (doubt_.broken_ms != 0) doubt_.surplus += std::exchange(finding_.surplus, 0);
     share_findings();
     if (const uint64_t bounds = coverage_.bounds.total() + inherited_; std::exchange(finding_.bounds, bounds) != bounds)
       finding_.bounds_used = bounds;

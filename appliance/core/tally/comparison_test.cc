@@ -154,6 +154,23 @@ TEST_F(PathComparison, a_clone_raises_no_alarm) {
     EXPECT_EQ(row_of({direct(sent, 130)}).missing, 0U) << sent;
 }
 
+/// The clone has sent 11 of the 24 events, but its last tally is late. Each receiver hears of another machine.
+TEST_F(PathComparison, a_surplus_from_before_a_clone_was_noticed_makes_no_event_missing) {
+  const auto heard = [](const std::string& name, uint32_t run, uint64_t sent, uint64_t made_ms) {
+    View of_run = view(name, 12, {tally_over({hop("edge", sent, {receiver("dc-1"), receiver("dc-2")})})});
+    of_run.tallies[0].tally.passed.runs = {1, run};
+    of_run.tallies[0].tally.made_ms = made_ms;
+    return of_run;
+  };
+  constexpr uint32_t kOriginal = 2, kClone = 3;
+  EXPECT_EQ(row_of({heard("dc-1", kClone, 10, 100), heard("dc-2", kClone, 10, 100)}).surplus, 14U);
+  EXPECT_EQ(row_of({heard("dc-1", kOriginal, 15, 200), heard("dc-2", kClone, 10, 100)}).missing, 0U);
+  for (int i = 0; i < 3; ++i) {
+    const Row row = row_of({heard("dc-1", kOriginal, 15, 200), heard("dc-2", kClone, 11, 300)});
+    EXPECT_EQ(std::tuple(row.state, row.missing), std::tuple(State::unknown, 0U)) << i;
+  }
+}
+
 TEST_F(PathComparison, a_restored_origin_hides_no_later_loss_and_its_original_may_return) {
   const auto missing = [this](uint32_t run, uint64_t sent, uint64_t stored) {
     View of_run = direct(sent, stored);
