@@ -376,6 +376,8 @@ std::optional<std::string> Mirror::wrong_order(size_t site, const MqttClient& su
     if (!seen.insert(message).second) {
       // A restored datacenter has those again that waited in its snapshot.
       if (sent.qos == 0 && !sent.retain && !(before_restore && restore_->site == 0)) return complaint("again");
+      const bool exactly_once = receipt.qos == 2 && sent.sent == 1 && subscriber.history().options.durable;
+      if (exactly_once && !sent.retain && !before_restore) return complaint("again");
       continue;
     }
     // These are copies of a value: for a new subscription, for a new route, or for a restored site.

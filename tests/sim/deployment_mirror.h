@@ -9,6 +9,7 @@
 //     also the last message that each subscriber has got on its present connection.
 //   - The first copies of a publisher's messages are in order for each QoS.
 //   - No message with QoS 0 has come twice. A retained value is a state, and may.
+//   - Nor has one with QoS 2 to a durable subscriber, unless its publisher has resent it, or a restore has followed it.
 //   - A durable subscriber has each acknowledged message.
 #pragma once
 

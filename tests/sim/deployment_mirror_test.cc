@@ -76,6 +76,36 @@ struct PriceList {
   MqttClient loader{world, fabric, {.name = "loader", .durable = false}, [] { return "dc"; }};
 };
 
+/// The snapshot has no trace of either command, so the shop cannot tell the open one from one that it has never got.
+TEST(Mirrors, a_restored_shop_repeats_only_the_commands_with_qos_2_that_it_has_not_confirmed) {
+  PriceList list(0);
+  list.shop.start();
+  MqttClient till{list.world, list.fabric, {.name = "till", .filter = "prices/#", .qos = 2}, [] { return "shop"; }};
+  till.start();
+  list.world.run_for(10s);
+  ASSERT_TRUE(list.world.run_until([&] { return list.shop.between_commits(); }, 10s));
+  test::MemoryFiles files = list.shop.files().snapshot();
+  const port::WriteBatch store = list.shop.snapshot_store();
+  const auto command = [&](const char* text) {
+    list.loader.publish({.topic = "prices/tea", .token = text, .qos = 2});
+    list.world.run_for(3s);
+  };
+  command("confirmed");
+  list.fabric.cut("shop", "dc");
+  command("open");
+  list.shop.crash(Crash::power_cut);
+  list.fabric.reset_between("shop", "dc");
+  list.shop.restore_store(store);
+  list.shop.files() = files.snapshot();
+  list.fabric.heal("shop", "dc");
+  list.shop.start();
+  list.world.run_for(1min);
+  command("later");
+  std::vector<std::string> got;
+  for (const Receipt& receipt : till.history().received) got.push_back(receipt.token);
+  EXPECT_EQ(got, (std::vector<std::string>{"confirmed", "open", "open", "later"}));
+}
+
 TEST(Mirrors, values_down_a_link_share_their_syncs) {
   PriceList list(2000);
   list.shop.start();
