@@ -6,7 +6,8 @@ directed test has to fail, and so does its `seed` if it has one, or else one of 
 without the mutant.
 
 The mutants of tests/sim/audit_mutants.toml lose events instead, which the path audit has to report. Those of
-tests/sim/ledger_mutants.toml drop messages without a count, which a balance has to show.
+tests/sim/ledger_mutants.toml drop messages without a count, which a balance has to show. Those of
+tests/sim/presence_mutants.toml disturb wills or the events of clients, which a generated deployment has to report.
 """
 
 import os
@@ -92,6 +93,11 @@ def examine(mutant, program, original):
         if report and (output := failure(original, mutant["test"])):
             return False, f"the simulator FAILS WITHOUT the mutant\n{output}"
         return bool(report), report[0] if report else "the balance has NO DIFFERENCE"
+    if "complaint" in mutant:
+        report = re.search(f".*{mutant['complaint']}.*", failure(program, mutant["test"]))
+        if report and (output := failure(original, mutant["test"])):
+            return False, f"the simulator FAILS WITHOUT the mutant\n{output}"
+        return bool(report), report[0] if report else "NO SEED has the complaint"
     suite = mutant.get("suite", "Cluster")
     directed, seeds = directed_test(mutant), f"{suite}Seeds.keep_all_promises"
     if not failure(program, directed):
@@ -109,7 +115,7 @@ def examine(mutant, program, original):
 
 
 def main(build_dir, *names):
-    mutants = load() | load("audit") | load("ledger")
+    mutants = load() | load("audit") | load("ledger") | load("presence")
     if unknown := set(names) - set(mutants):
         return f"no such mutant: {', '.join(sorted(unknown))}"
     folder = Path(build_dir).resolve() / "mutants"

@@ -26,6 +26,7 @@ struct ClientOptions {
   Duration timeout = 6s;    // if the broker is silent for longer, the client drops the connection
   bool repeats_refused = false;
   uint32_t session_expiry = 86'400;  // seconds, of a durable session
+  bool names_visits = false;         // the user name is will_token()
 };
 
 enum class Ending : uint8_t {

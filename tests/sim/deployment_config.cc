@@ -105,7 +105,14 @@ std::string shared_tables(const Deployment& plan, const HostPlan& host) {
   if (!path.inputs.empty() && !host.awaits_route)
     out += fmt::format("[[route]]\nname = '{0}'\ntopics = ['{0}/#']\nto = [{1}]\nack = '{2}'\n", kShared,
                        join_texts(next), path.far ? "far" : "local");
-  return out;
+  if (!plan.presence) return out;
+  if (host.group > 0)
+    return out + fmt::format("[[route]]\nname = '{0}'\ncategories = ['{0}']\nto = [{1}]\n", kClients,
+                             group.shares ? fmt::format("{{ mqtt = '{}/{{topic}}' }}", kClients) : join_texts(next));
+  return out +
+         fmt::format("[[route]]\nname = '{}'\ntopics = ['{}']\nto = [{}]\n", kClients, kClientEvents,
+                     join_texts(next)) +
+         fmt::format("[[broker.acl]]\npermission = 'allow'\ntopics = ['#', '{}']\n", kClientEvents);
 }
 
 }  // namespace

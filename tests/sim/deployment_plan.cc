@@ -127,6 +127,14 @@ void use_defaults(Deployment& plan, Random& random) {
     plan.groups[0].next.push_back(behind);
 }
 
+void add_presence(Deployment& plan, Random& random) {
+  plan.presence = true;
+  // The old connection, the new one and a subscriber can only race if each has a worker of its own.
+  plan.groups[0].workers += static_cast<uint32_t>(random.below(3));
+  // The state of a link, on which its wills depend, belongs to the name of a node.
+  for (Group& group : plan.groups) group.node_name.clear();
+}
+
 Deployment Deployment::shared_paths() const {
   Deployment paths{.hosts = hosts, .accident = accident, .victim = victim};
   for (size_t i = 0; i < groups.size(); ++i) {
@@ -193,6 +201,7 @@ std::string Deployment::to_string() const {
   }
   if (defaults) out += "default settings\n";
   if (restarts > 0) out += std::to_string(restarts) + " restarts in a row\n";
+  if (presence) out += "devices with wills\n";
   if (envelopes) out += "envelopes\n";
   if (wrong_clocks) out += "wrong clocks\n";
   return out + "accident: " + name_of(accident) + (accident == Accident::none ? "" : " of " + hosts[victim].name) +

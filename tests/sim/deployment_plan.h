@@ -75,6 +75,10 @@ struct Group {
 /// The first level of the topics that the sites share, and the category of their messages.
 inline constexpr char kShared[] = "shared";
 
+/// The route and category of the events of the edge's clients, and the first level of their topics at other sites.
+inline constexpr char kClients[] = "clients";
+inline constexpr char kClientEvents[] = "$SYS/brokers/+/clients/+/+";
+
 inline constexpr char kNoise[] = "noise";
 inline constexpr char kSecret[] = "hunter2";
 
@@ -114,6 +118,7 @@ struct Deployment {
   bool envelopes = false;  // files and HTTP servers get the id of each event
   bool repairs = false;    // the operator also renames routes, and servers deny requests for a while
   bool defaults = false;   // no key changes how events are acknowledged, kept or sent
+  bool presence = false;   // devices with wills come and go (deployment_presence.h)
   size_t restarts = 0;     // of one machine, in a row
 
   const Group& group_of(size_t host) const { return groups[hosts[host].group]; }
@@ -145,6 +150,9 @@ void add_operations(Deployment& plan, Random& random);
 /// Resets the drawn settings to their defaults. Also draws a second path, a series of restarts, and moves some
 /// accidents to a relay.
 void use_defaults(Deployment& plan, Random& random);
+
+/// Adds devices with wills to a deployment with sites.
+void add_presence(Deployment& plan, Random& random);
 
 /// Returns the content of queues.json for the latest rename of a host.
 std::string queue_decisions_of(const Deployment& plan, size_t host);

@@ -9,6 +9,8 @@ namespace {
 constexpr int kFaultSecondsMax = 120;
 constexpr int kDeliverySecondsMax = 240;
 constexpr int kReconnectSeconds = 45;  // the longest pause between two attempts of an upstream
+constexpr int kWillsRestSeconds = 60;  // a receiver's pause between two requests for the sum grows with the faults
+constexpr int kWillsSecondsMax = 300;  // until a silent link is down, and a minute more
 constexpr size_t kComplaintsMax = 10;
 
 }  // namespace
@@ -25,6 +27,7 @@ DeploymentRun::DeploymentRun(uint64_t seed, Deployment plan)
   for (const Destination& destination : stage_.plan.destinations)
     consumers_.push_back(make_consumer(stage_, destination));
   if (sites_) sites_->begin();
+  if (stage_.plan.presence) presence_ = std::make_unique<Presence>(stage_);
   operator_.begin();
   stage_.world.run_for(1ms);  // an outage may precede the first start
 }
@@ -53,6 +56,7 @@ const std::vector<std::string>& DeploymentRun::run() {
   for (std::string& line : stage_.ledger.surplus()) complain(std::move(line));
   check_order();
   check_ids();
+  check_presence();
   return complaints_;
 }
 
@@ -107,6 +111,7 @@ void DeploymentRun::resume_victim() {
 /// Lets each producer make events within the next second.
 void DeploymentRun::produce() {
   if (sites_) sites_->produce();
+  if (presence_) presence_->produce();
   for (const Source& source : sources_) {
     if (stage_.faults && stage_.world.random().chance(0.3)) continue;
     stage_.world.after(stage_.world.between(1ms, 999ms), nullptr, [this, &source] {
@@ -126,6 +131,7 @@ void DeploymentRun::pass_second() {
   if (stage_.world.spins()) complain("spins");
   for (const Source& source : sources_) source.producer->each_second();
   if (sites_) sites_->each_second();
+  if (presence_) presence_->each_second();
   for (const auto& check : each_second) check(*this);
 }
 
@@ -137,6 +143,7 @@ std::vector<std::string> DeploymentRun::outstanding() const {
     if (stage_.hosts[source.host].exists && source.producer->waits())
       out.push_back("never acknowledged: " + stage_.plan.hosts[source.host].name + " " + name_of(source.kind));
   if (sites_) std::ranges::move(sites_->outstanding(), std::back_inserter(out));
+  if (presence_) std::ranges::move(presence_->outstanding(), std::back_inserter(out));
   return out;
 }
 
@@ -151,13 +158,32 @@ void DeploymentRun::give_up_removed_machine() {
   stage_.world.run_for(1h);
 }
 
-void DeploymentRun::await_delivery() {
-  for (int second = 0; second < kDeliverySecondsMax; ++second) {
+void DeploymentRun::await_none(const std::function<std::vector<std::string>()>& open, int seconds_max) {
+  for (int second = 0; second < seconds_max; ++second) {
     if (!complaints_.empty()) return;
     pass_second();
-    if (second % 2 == 1 && outstanding().empty()) return;
+    if (second % 2 == 1 && open().empty()) return;
   }
-  for (std::string& line : outstanding()) complain(std::move(line));
+  for (std::string& line : open()) complain(std::move(line));
+}
+
+void DeploymentRun::await_delivery() {
+  await_none([this] { return outstanding(); }, kDeliverySecondsMax);
+}
+
+void DeploymentRun::check_presence() {
+  if (!presence_ || !complaints_.empty()) return;
+  for (int second = 0; second < kWillsRestSeconds; ++second) pass_second();
+  for (std::string& line : presence_->wrong_messages()) complain(std::move(line));
+  if (!complaints_.empty()) return;
+  presence_->cut_off();
+  await_none([this] { return presence_->wrong_wills(); }, kWillsSecondsMax);
+  if (!complaints_.empty()) return;
+  pass_second();  // a wrong will may be the last one
+  for (std::string& line : presence_->wrong_wills()) complain(std::move(line));
+  presence_->reconnect();
+  await_none([this] { return presence_->unannounced(); }, kDeliverySecondsMax);
+  await_delivery();
 }
 
 /// Links may still compare their retained values when the last message has arrived, so those get time of their own.

@@ -4,7 +4,8 @@
 //   2. Both stop. Each acknowledged event without an excuse must arrive, with no further event to push it.
 //   3. Each producer makes some last events, which must arrive as well: the paths work again.
 //
-// If the deployment has sites, phases 2 and 3 end with the checks of deployment_sites.h.
+// If the deployment has sites, phases 2 and 3 end with the checks of deployment_sites.h. If it has devices with wills,
+// its edge is then cut off until the other sites have published them (deployment_presence.h).
 #pragma once
 
 #include <functional>
@@ -15,6 +16,7 @@
 #include "sim/deployment_consumers.h"
 #include "sim/deployment_operator.h"
 #include "sim/deployment_order.h"
+#include "sim/deployment_presence.h"
 #include "sim/deployment_producers.h"
 #include "sim/deployment_sites.h"
 #include "sim/deployment_stage.h"
@@ -39,6 +41,8 @@ class DeploymentRun {
   const OrderCheck& order() const { return order_; }
   /// Returns null in a deployment without sites.
   const Sites* sites() const { return sites_.get(); }
+  /// Returns null in a deployment without devices that have wills.
+  const Presence* presence() const { return presence_.get(); }
   /// Returns the deployment, the actions of the operator, and the state of the nodes.
   std::string describe() const;
 
@@ -62,12 +66,16 @@ class DeploymentRun {
   void check_ids();
   void check_order();
   void check_sites();
+  void check_presence();
+  /// Lets time pass until the function returns no complaint, and makes those that remain.
+  void await_none(const std::function<std::vector<std::string>()>& open, int seconds_max);
 
   const uint64_t seed_;
   const Deployment first_plan_;
   int fault_seconds_ = 0;
   Stage stage_;
   const std::unique_ptr<Sites> sites_ = stage_.plan.has_sites() ? std::make_unique<Sites>(stage_) : nullptr;
+  std::unique_ptr<Presence> presence_;
   OrderCheck order_{stage_};
   Operator operator_{stage_, sites_.get()};
   std::vector<std::unique_ptr<EventConsumer>> consumers_;  // by destination

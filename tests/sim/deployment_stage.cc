@@ -19,6 +19,7 @@ Stage::Stage(uint64_t seed, Deployment deployment, DeliveryLedger::Read read)
   for (size_t i = 0; i < plan.hosts.size(); ++i) {
     NodeOptions options{
         .name = plan.hosts[i].name, .config = config_of(plan, i), .adjust = shrink_spools, .segment_bytes = 4096};
+    options.link_states = plan.presence;
     options.clock_trusted = [this, i] { return hosts[i].clock_offset == Duration{}; };
     hosts.push_back({std::make_unique<Node>(world, fabric, std::move(options)), plan.hosts[i].listed});
     for (const HostPlan& other : plan.hosts)

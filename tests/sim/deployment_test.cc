@@ -17,6 +17,7 @@ constexpr uint64_t kSampleSeeds = 100;
 // One wiped edge can leave six audit rows without an answer, which is 2 % of the rows of 100 seeds. And any change of
 // the timing redraws each run, which moves the share of unknown rows in 200 seeds by up to 2 % of all rows.
 constexpr uint64_t kDeliverySeeds = 400;
+constexpr uint64_t kPresenceSeeds = 20;
 constexpr uint64_t kUnansweredPercentMax = 5;
 // Before any remedy. It is about 10 %, and no running node has the answer to these rows: 4 % are of clones that still
 // run, 3 % of receivers that have left with their events, and 3 % of wiped origins and receivers.
@@ -47,6 +48,7 @@ std::map<Flow, FlowCounts> run_seed(uint64_t seed, Deployment plan, std::map<std
   const std::vector<std::string>& complaints = run.run();
   run.order().count(totals);
   if (run.sites()) run.sites()->count(totals);
+  if (run.presence()) run.presence()->count(totals);
   totals["ids"] += run.stage().ledger.ids();
   if (complaints.empty()) audit.finish(totals);
   EXPECT_TRUE(complaints.empty()) << join_texts(complaints, "\n") << "\n" << run.describe();
@@ -108,6 +110,32 @@ TEST(Deployments, the_audit_misses_no_event_across_a_break) {
       plan = deployment_of(n);
     run_seed(seed, plan, totals);
   });
+}
+
+/// Devices change the timing of a run, so they have deployments of their own. Each second one has several relays, whose
+/// backlogs and spare copies bring wills out of order. A clone of the edge is left out, because it has the wills of its
+/// original, and publishes them at its start.
+Deployment deployment_with_presence(uint64_t seed) {
+  const auto fits = [seed](const Deployment& plan) {
+    if (!plan.has_sites() || (plan.accident == Accident::clone && plan.strikes(0))) return false;
+    const bool has_relays = !plan.groups[1].shares && !plan.is_one_machine(1);
+    return plan.is_one_machine(plan.groups.size() - 1) && (has_relays || seed % 2 == 0);
+  };
+  uint64_t n = seed << 16;
+  while (!fits(deployment_of(n))) ++n;
+  Deployment plan = deployment_of(n);
+  Random random(seed ^ 0x3117);
+  add_presence(plan, random);
+  return plan;
+}
+
+TEST(Deployments, other_sites_learn_which_devices_are_connected) {
+  std::map<std::string, uint64_t> totals;
+  for_each_seed(kDeploymentCommand, seed_range(number_from("PH_SIM_SEEDS", kPresenceSeeds)),
+                [&](uint64_t seed) { run_seed(seed, deployment_with_presence(seed), totals); });
+  for (const auto& [what, count] : totals)
+    if (what.starts_with("presence")) std::puts((what + ": " + std::to_string(count)).c_str());
+  EXPECT_GT(totals["presence at other sites: wills of an outage"], 0U);
 }
 
 /// Cases that are too rare for the sample. A change of the generator gives these seeds other deployments.

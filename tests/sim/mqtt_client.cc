@@ -95,8 +95,14 @@ void MqttClient::on_open(port::Connection&) {
     connect.will = {.topic = options.will_topic, .payload = will, .qos = 2};
     connect.will->properties.will_delay = options.will_delay;
   }
+  if (options.names_visits) connect.username = will;
   visit().sent_connect = true;
   send(connect);
+  if (brief_visits_ == 0) return;
+  --brief_visits_;
+  send(mqtt::Disconnect{});
+  left_open_.push_back(std::move(socket_));
+  end_visit(Ending::disconnected, 0s);
 }
 
 port::Consumed MqttClient::on_data(port::Connection& connection, ByteView bytes) {

@@ -29,6 +29,8 @@ class MqttClient final : public port::ConnectionHandler {
   void publish(Publication message);
   /// Ends the connection, and connects again after `away`: to `host`, or through the balancer if `host` is empty.
   void leave(Ending how, Duration away, std::string host = {});
+  /// Ends that many of the next connections with a DISCONNECT right behind their CONNECT, and begins the next at once.
+  void pass_by(size_t visits) { brief_visits_ = visits; }
   /// Acknowledges no further message on this connection.
   void hang() { hung_visits_ = history_.visits.size(); }
   /// Sets Clean Start until the broker has accepted a connection.
@@ -86,6 +88,7 @@ class MqttClient final : public port::ConnectionHandler {
   State state_ = State::away;
   std::string next_host_;
   size_t hung_visits_ = 0;
+  size_t brief_visits_ = 0;
   bool clean_ = false;
   bool subscribed_ = false;
   Instant heard_{};

@@ -9,6 +9,7 @@
 #include "node/assembly.h"
 #include "node/status.h"
 #include "service/cluster/hub.h"
+#include "service/link/link_states.h"
 #include "service/replica/replication.h"
 #include "support/plain_crypto.h"
 
@@ -65,8 +66,30 @@ struct Node::Running {
   std::unique_ptr<node::Assembly> assembly;
   std::optional<node::RouteWatch> routes;
   std::optional<node::AlarmRules> rules;
+  std::optional<relay::LinkStates> states;
+  std::shared_ptr<void> reloads_of_states;
+  std::unique_ptr<port::Timer> states_timer;
   bool stopping = false;
 
+  void start_states() {
+    states.emplace(assembly->storage().id(), assembly->storage().gateways(), *loop, assembly->peers());
+    reloads_of_states = events().watch([this](bool) { states->restart(); });
+    states_timer = loop->make_timer();
+    states_timer->start(1s, [this] { tick_states(); });
+  }
+  void tick_states() {
+    if (stopping) return;
+    states_timer->start(1s, [this] { tick_states(); });
+    assembly->storage().gateways().sweep(loop->now());
+    if (events().changing()) return;
+    states->tick({.settings = events().settings(),
+                  .links = events().targets().links(),
+                  .server = link_input() ? &link_input()->server() : nullptr,
+                  .broker = assembly->broker() ? &assembly->broker()->sink() : nullptr,
+                  .retained = assembly->broker() ? &assembly->broker()->retained() : nullptr,
+                  .wills = assembly->storage().remote_wills(),
+                  .answer = std::bind_front(&relay::RetainedExchange::pass_back, events().targets().retained())});
+  }
   node::EventPlane& events() const { return assembly->events(); }
   const relay::LinkInput* link_input() const {
     return events().receiver() ? events().receiver()->link_input() : nullptr;
@@ -155,6 +178,7 @@ void Node::start() {
   if (opened) {
     r.routes.emplace(*r.assembly, *r.ports);
     r.rules.emplace(*r.assembly, *r.ports, *r.routes, r.loop->now());
+    if (options_.link_states) r.start_states();
     return;
   }
   ++failed_starts;
@@ -352,6 +376,7 @@ Result<> Node::open(Running& r) {
   if (node::needs_broker(settings_)) {
     const auto add_thread = [&] {
       r.worker_loops.push_back(std::make_unique<Loop>(world_, r.process, r.loop->random().next(), wall_offset_));
+      r.worker_loops.back()->set_workers(r.worker_loops);
       r.worker_networks.push_back(std::make_unique<Network>(fabric_, name(), *r.worker_loops.back()));
       return broker::WorkerPlace{r.worker_loops.back().get(), r.worker_networks.back().get()};
     };

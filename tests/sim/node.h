@@ -65,6 +65,8 @@ struct NodeOptions {
   /// Runs at each start, before the broker starts.
   std::function<void(node::Assembly&, Loop&)> on_open;
   size_t source_files_max = SIZE_MAX;
+  /// Publishes the states of links, and the wills of sites that are cut off, as the daemon does.
+  bool link_states = false;
 };
 
 class Node {

@@ -93,6 +93,16 @@ std::unique_ptr<port::Timer> Loop::make_timer() {
 void Loop::post(port::Task task) {
   posted_.push_back(std::move(task));
   wake();
+  if (workers_ && !in_turn_ && world_.wakeup_preemption_chance > 0) preempt_waker();
+}
+
+void Loop::preempt_waker() {
+  constexpr int kRoundsMax = 8;
+  const bool woken_by_worker = std::ranges::any_of(*workers_, [](const auto& loop) { return loop->in_turn_; });
+  if (!woken_by_worker || !world_.random().chance(world_.wakeup_preemption_chance)) return;
+  for (int round = 0; round < kRoundsMax; ++round)
+    for (const auto& loop : *workers_)
+      if (!loop->in_turn_ && loop->posted_.size() + loop->ready_.size() > 0) loop->turn();
 }
 
 void Loop::post_ready(port::Task task) {
@@ -109,6 +119,7 @@ void Loop::wake() {
 
 void Loop::turn() {
   scheduled_ = false;
+  in_turn_ = true;
   auto tasks = std::exchange(posted_, {});
   auto ready = std::exchange(ready_, {});
   for (size_t i = ready.size(); i > 1; --i) std::swap(ready[i - 1], ready[world_.random().below(i)]);
@@ -118,6 +129,7 @@ void Loop::turn() {
   for (auto& task : tasks) task();
   if (!kernel_first)
     for (auto& task : ready) task();
+  in_turn_ = false;
 }
 
 // --- Disk

@@ -60,6 +60,8 @@ class World {
 
   /// How often a loop that has work waits some milliseconds for a processor.
   double preemption_chance = 0;
+  /// How often a worker that wakes another one loses its processor in the middle of its turn (Loop::set_workers()).
+  double wakeup_preemption_chance = 0;
 
   uint64_t steps() const { return steps_; }
   /// More happened within one simulated second than any honest program makes happen: something spins. Nothing runs any
@@ -108,18 +110,24 @@ class Loop final : public port::Loop {
   World& world() { return world_; }
   /// Sets the wall clock.
   void set_wall_offset(Duration offset) { wall_offset_ = offset; }
+  /// Makes this loop one of the broker's workers. If one posts to another, the others may take their turns before it
+  /// continues, as real threads do. No time passes meanwhile.
+  void set_workers(const std::vector<std::unique_ptr<Loop>>& workers) { workers_ = &workers; }
 
  private:
   class Timer;
   void turn();
   void wake();
+  void preempt_waker();
   World& world_;
   ProcessPtr process_;
   Random random_;
   Duration wall_offset_;
   std::vector<port::Task> posted_;
   std::vector<port::Task> ready_;
+  const std::vector<std::unique_ptr<Loop>>* workers_ = nullptr;
   bool scheduled_ = false;
+  bool in_turn_ = false;
 };
 
 /// port::DiskQueue: one job at a time, each with the duration of a disk access. After a crash, the files decide which

@@ -25,9 +25,9 @@ def test_audit_mutant_changes_its_file_and_its_test_exists(name):
     assert f"TEST({mutants.AUDIT_TEST.replace('.', ', ')})" in (TREE / "tests/sim/deployment_test.cc").read_text()
 
 
-@pytest.mark.parametrize("name", mutants.load("ledger"))
-def test_ledger_mutant_changes_its_file_and_its_test_exists(name):
-    mutant = mutants.load("ledger")[name]
+@pytest.mark.parametrize("kind, name", [(kind, name) for kind in ("ledger", "presence") for name in mutants.load(kind)])
+def test_mutant_removes_its_text_and_its_test_exists(kind, name):
+    mutant = mutants.load(kind)[name]
     assert mutant["old"] not in mutants.mutate(mutant)
     test = f"({mutant['test'].replace('.', ', ')}) {{"
     assert any(test in path.read_text() for path in (TREE / "tests/sim").glob("*_test.cc"))
