@@ -76,8 +76,9 @@ Client* Sessions::take_over(const std::string& key, const Successor& by) {
   }
   if (!client) return nullptr;
   client->quota.withdraw();
-  // In a cluster, a will can be overdue because it has waited for the ownership of its session.
-  if (context_.hub && client->will.due && *client->will.due <= context_.loop.now() && context_.publishes_wills())
+  // A will can be overdue: its client is faster than the first tick after a crash, or it has waited in a cluster for
+  // the ownership of its session.
+  if (client->will.due && *client->will.due <= context_.loop.now() && context_.publishes_wills())
     wills_.publish(*client);
   if (client->only_will() && (!context_.publishes_wills() || client->will.due > context_.loop.now()))
     wills_.discard(*client);
