@@ -1,6 +1,7 @@
 #include "node/route_watch.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "base/join.h"
 #include "service/consumers/replay_api.h"
@@ -17,7 +18,10 @@ void add_counters(port::TargetCounters& to, const port::TargetCounters& more) {
 }  // namespace
 
 void RouteWatch::sample() {
-  for (const admin::RouteRow& row : rows()) {
+  const std::vector<admin::RouteRow> present = rows();
+  auto earlier = std::exchange(watches_, {});  // the watches of removed routes and targets end here
+  for (const admin::RouteRow& row : present) {
+    watches_.insert(earlier.extract({row.route, row.target}));
     const port::TargetCounters& c = row.counters;
     Watch& watch = watches_[{row.route, row.target}];
     watch.drain.note(c.queued_bytes + c.unread_bytes, ports_.loop.now());
@@ -72,6 +76,13 @@ std::vector<RouteWatch::Stalled> RouteWatch::stalled(Duration least) const {
   std::vector<Stalled> out;
   for (const auto& [row, watch] : watches_)
     if (watch.stall.lasting() >= least) out.push_back({row.first, row.second, watch.stall.lasting()});
+  if (out.empty()) return out;
+  // A reload may have removed a row since the last sample.
+  const std::vector<admin::RouteRow> present = rows();
+  std::erase_if(out, [&present](const Stalled& one) {
+    return std::ranges::none_of(
+        present, [&one](const admin::RouteRow& row) { return row.route == one.route && row.target == one.target; });
+  });
   return out;
 }
 

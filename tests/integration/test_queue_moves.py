@@ -1,7 +1,10 @@
 """Changes of the configuration that remove a target or route with unsent events: none is lost unless the operator drops it."""
+import time
+
 import pytest
 
 from harness import mqtt, readers, writers
+from harness.forms import long_form
 from harness.output_servers import Http, line
 from harness.waiting import eventually, wait_until
 
@@ -68,6 +71,17 @@ def test_queue_moves_to_another_upstream(gateway):
     check_arrived(far, messages=MESSAGES + 20)
     wait_until(lambda: gateway.idle(), 20)
     assert not {"spool_orphaned", "source_orphaned", "source_bytes_lost", "orphaned_bytes_lost"} & alarms(gateway)  # once
+
+
+@long_form
+def test_a_removed_target_leaves_no_stall_behind(gateway):
+    far = gateway.net.receiver().start()
+    start(gateway, {"old": nowhere(gateway)}, TO_OLD)
+    time.sleep(70)  # a stall without a known cause is an alarm after one minute
+    fresh = with_routes(gateway, {"new": far.link}, TO_NEW)
+    assert gateway.run("apply", "--no-confirm", "--move-queued", "old=new", text=fresh)[0] == 0
+    check_arrived(far)
+    assert "route_stalled" not in alarms(gateway)  # once
 
 
 def test_new_events_do_not_overtake_the_queue_of_a_renamed_route(gateway):
