@@ -1,6 +1,6 @@
 """Writes the recordings of the last release of tests/golden/previous/releases.toml:
 
-    python3 tests/record_release.py
+    tools/dev python tests/record_release.py
 
 It needs the targets posthouse and fixed_identity of the development build. previous.py provides its program."""
 import contextlib

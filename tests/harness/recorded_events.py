@@ -239,8 +239,8 @@ class Requests(Backlog):
             time.sleep(1.5)  # the next line gets another time
         for category in ("app.v2", "found"):
             assert senders.post(node, f"/events/{category}", b"first\n").status == 200
-        wait_until(lambda: self.web.requests and self.tables.requests and any("_bulk" in one.path for one in self.search.requests),
-                   60, node.log)
+        wait_until(lambda: self.web.requests and self.tables.requests
+                   and any("_bulk" in one.path for one in self.search.requests), 60, node.log)
         node.kill(mid_flight=True)
         assert len({json.loads(text)["time"] for text in self.last_requests()["lines"].splitlines()}) == 2, self.last_requests()
         return self.last_requests()

@@ -120,7 +120,8 @@ def errors_in(text, program):
 def test_examples_and_first_files_get_no_new_error(old, program, tmp_path):
     """Both programs miss the certificates that these files name."""
     subprocess.run([old, "fleet", "init", tmp_path / "fleet", "--names", "shop-*"], check=True)
-    examples = {role: subprocess.check_output([old, "config", "init", role], text=True) for role in ("edge", "relay", "datacenter")}
+    examples = {role: subprocess.check_output([old, "config", "init", role], text=True)
+                for role in ("edge", "relay", "datacenter")}
     texts = [*examples.values(), released("config/default.toml"), (tmp_path / "fleet/gateway.toml").read_text(),
              released("firmware/system/usr/lib/posthouse/settings/posthouse.toml"),
              examples["datacenter"] + (tmp_path / "fleet/manager.toml").read_text(),
@@ -160,7 +161,8 @@ def test_a_gateway_that_claims_an_edit_since_release_0_4_0_heals_and_stays_heale
 def test_the_grant_of_release_0_4_0_is_safe_and_the_check_before_a_rollback_names_it(net, old, program):
     manager = net.node("fra", listener=True)
     manager.program = old
-    must(manager.start(), "fleet", "setup", net.folder / "keys", "--names", "shop-*", "--address", f"127.0.0.1:{net.ports.take()}")
+    must(manager.start(), "fleet", "setup", net.folder / "keys", "--names", "shop-*",
+         "--address", f"127.0.0.1:{net.ports.take()}")
     manager.stop()
     whole = manager.config_path.read_text()
     manager.config_path.write_text(whole.replace('command_expiry = "1h"\n', ""))

@@ -22,7 +22,8 @@ def test_the_keys_of_release_0_5_0_keep_their_order():
     """After a rollback, that release compares the digest that this one has stored with its own, which depends on the order."""
     released = [line.split()[0] for line in (previous.BY_VERSION["0.5.0"].recordings / "keys.txt").read_text().splitlines()]
     present, table = [], ""
-    for header, key in re.findall(r"^#?(?:\[+([a-z_.]+)\]+$|(\w+) = )", (previous.TREE / "config/posthouse.toml").read_text(), re.M):
+    reference = (previous.TREE / "config/posthouse.toml").read_text()
+    for header, key in re.findall(r"^#?(?:\[+([a-z_.]+)\]+$|(\w+) = )", reference, re.M):
         table = header or table
         present.append(header or f"{table}.{key}")
     common = [name for name in released if name in present]
