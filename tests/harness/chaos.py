@@ -163,7 +163,7 @@ class Chaos:
             self.publish_durable()
             time.sleep(TICK)  # the status of a thawed node is then current
             return self.agreed()
-        wait_until(agreed, 60, self.cluster.describe, step=0.02)
+        wait_until(agreed, 60, self.cluster.describe)
         self.agreement_seconds.append(time.monotonic() - healed)
         self.log(f"all faults ended; digests equal after {self.agreement_seconds[-1]:.1f} s")
 

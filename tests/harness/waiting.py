@@ -6,7 +6,6 @@ import resource
 import time
 
 STEP = 0.02
-PAUSE_MAX = 0.25
 LEAST = 10  # no wait for a condition fails before
 
 
@@ -20,18 +19,8 @@ def cpu_seconds():
     return time.thread_time() + sum(resource.getrusage(resource.RUSAGE_CHILDREN)[:2])
 
 
-def pause(step, waited, cost):
-    """Returns the time until the next poll. `cost` is the CPU time of the last one."""
-    if step is None:
-        # Most long waits are for a timer of a node. Fifty requests a second would cost more CPU than the rest of the test.
-        return max(pause(STEP, waited, cost), min(waited / 10, PAUSE_MAX))
-    # A condition that starts a program or reads large files must leave the CPU to the nodes.
-    return max(step, min(10 * cost, 5 * step))
-
-
-def wait_until(condition, seconds=20, what=None, step=None, failure=AssertionError):
-    """The first true value of condition(), asked again and again; fails with `what` (text or a function that makes it).
-    The polls become rarer as the wait goes on. A condition that also drives the test, as by publishing, needs a `step`."""
+def wait_until(condition, seconds=20, what=None, step=STEP, failure=AssertionError):
+    """The first true value of condition(), asked again and again; fails with `what` (text or a function that makes it)."""
     begun = time.monotonic()
     while True:
         late = time.monotonic() - begun > patience(max(seconds, LEAST))
@@ -42,10 +31,11 @@ def wait_until(condition, seconds=20, what=None, step=None, failure=AssertionErr
         if late:  # asked once more after the time was over
             text = what() if callable(what) else what
             raise failure(f"not within {patience(max(seconds, LEAST)):.0f} s: {text or condition}")
-        time.sleep(pause(step, time.monotonic() - begun, cpu_seconds() - spent))
+        # A condition that starts a program or reads large files must leave the CPU to the nodes.
+        time.sleep(max(step, min(10 * (cpu_seconds() - spent), 5 * step)))
 
 
-def eventually(block=None, *, seconds=20, step=None):
+def eventually(block=None, *, seconds=20, step=STEP):
     """Runs a block of assertions until all of them pass in one run, and returns its result. At the timeout, the last failure
     fails the test. A missing key or index counts as a failed assertion. As a decorator, it runs the block at once:
 

@@ -88,7 +88,7 @@ def test_a_receiver_that_returns_is_used_again(net):
         writers.append_lines(edge.source_dir / "clicks/1.log", "s", number, 10)
         number += 10
         return fars[0].status()["receiver"]["events"] > 0 and edge.status()["upstreams"][0]["receivers"][0]["state"] == "ready"
-    wait_until(used, 10, step=0.02)
+    wait_until(used, 10)
     check_deadline(ready, 2)
     net.wait_drained(flush=False)
     net.stop()

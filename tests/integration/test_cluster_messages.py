@@ -156,7 +156,7 @@ def test_a_full_spool_for_a_slow_node_refuses_messages_and_keeps_the_acknowledge
     old.send(wire.publish(4, "t/old", bytes(MIB // 16), 1)).closed()
     b.thaw()
     cluster.wait_drained()
-    wait_until(lambda: publish() < 0x80, step=0.02)
+    wait_until(lambda: publish() < 0x80)
     subscriber = connect(b, "subscriber")
     assert [subscriber.message().topic for _ in accepted] == accepted
 

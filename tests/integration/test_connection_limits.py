@@ -115,7 +115,7 @@ def test_few_descriptors_are_told_and_leave_the_node_answerable(net):
                 return read(of, 4) == wire.connack()
         except ConnectionError:
             return False
-    wait_until(served, WAIT, "served again", step=0.02)
+    wait_until(served, WAIT, "served again")
     wait_until(lambda: "descriptors_exhausted" not in [alarm["code"] for alarm in node.status()["alarms"]], 60)
 
 

@@ -109,10 +109,9 @@ def test_guesses_are_limited_and_do_not_lock_the_administrator_out(node):
 
     def codes(requests):
         return [json.load(each.getresponse())["code"] for each in [attacker.send(*request) for request in requests]]
-    wait_until(lambda: "TOO_MANY_FAILURES" in codes([guess] * 8), SECONDS, step=0.02)
+    wait_until(lambda: "TOO_MANY_FAILURES" in codes([guess] * 8), SECONDS)
     names = itertools.count()
-    wait_until(lambda: "TOO_MANY_REQUESTS" in codes((*guess[:2], {"username": f"n{next(names)}"}) for _ in range(8)), SECONDS,
-               step=0.02)
+    wait_until(lambda: "TOO_MANY_REQUESTS" in codes((*guess[:2], {"username": f"n{next(names)}"}) for _ in range(8)), SECONDS)
     assert Browser(node).log_in().logged_in()  # once
 
 

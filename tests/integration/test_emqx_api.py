@@ -86,5 +86,5 @@ def test_the_monitor_has_clients_and_rates(served):  # noqa: F811
         for _ in range(50):
             one.publish("t", "x")
         return served.api.get("/api/v5/monitor_current")["received_msg_rate"] > 0
-    wait_until(counted, 20, step=0.02)
+    wait_until(counted, 20)
     assert served.api.get("/api/v5/monitor_current/nodes/gw")["live_connections"] == 1

@@ -245,7 +245,7 @@ def test_it_waits_for_a_parked_queue(net, server):
         assert flush(relay, "--timeout", "2s").returncode == 1
         return "events_parked" in relay.log()
 
-    wait_until(parked, 120, relay.log, step=0.02)
+    wait_until(parked, 120, relay.log)
     assert parked()  # once
     server.allow("b")
     assert flush(relay, "--timeout", "80s").returncode == 0

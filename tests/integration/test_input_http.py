@@ -150,7 +150,7 @@ def test_keys_are_forgotten_by_number_and_by_age(net):
     node.tables["input"][0].update(idempotency_ttl="1s", idempotency_keys_max=None)
     node.write_config()
     node.restart()
-    wait_until(lambda: not repeated("c"), 20, step=0.02)
+    wait_until(lambda: not repeated("c"), 20)
     assert not repeated("a") and numbers(node)["keys_forgotten"] == 0  # once
 
 

@@ -156,7 +156,7 @@ def test_a_stream_is_released_when_another_receiver_has_taken_its_denied_events(
     def parks():
         assert senders.post(edge, "/events/orders", b"0\n").status == 200
         return "events_parked" in edge.log()
-    wait_until(parks, 60, edge.status, step=0.02)
+    wait_until(parks, 60, edge.status)
     edge.wait_idle()
     other.stop()
     assert senders.post(edge, "/events/clicks", b"0\n").status == 200

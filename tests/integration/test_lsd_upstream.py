@@ -157,7 +157,7 @@ def test_a_dead_receiver_delays_nothing_and_is_used_again_when_it_is_back(net, s
         wait_until(lambda: one.count() + two.count() >= 200 * rounds, 10)
         return one.count() and two.count()
 
-    wait_until(write, 10, "both are used", step=0.02)  # the receiver that was connected first may have got all earlier lines
+    wait_until(write, 10, "both are used")  # the receiver that was connected first may have got all earlier lines
     port, had = one.port, two.count()
     one.stop()
     write()
@@ -170,7 +170,7 @@ def test_a_dead_receiver_delays_nothing_and_is_used_again_when_it_is_back(net, s
         time.sleep(0.2)
         return back.count() > 0
 
-    wait_until(used, 10, "the receiver that came back is used again", step=0.02)
+    wait_until(used, 10, "the receiver that came back is used again")
     assert two.count() > had
     edge.balanced()
 

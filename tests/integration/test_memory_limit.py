@@ -57,7 +57,7 @@ def publish_all(node, topics, retain=False):
             return None
 
     for topic in topics:
-        wait_until(lambda topic=topic: accepted(topic), 60, node.log, step=0.02)
+        wait_until(lambda topic=topic: accepted(topic), 60, node.log)
 
 
 def check_limit(node):

@@ -231,7 +231,7 @@ def test_a_bridge_goes_on_with_its_topics(net, tmp_path):
             def sent():
                 sender.publish(topic, b"x", 1)
                 return wanted in reader.topics()
-            wait_until(sent, 30, lambda: f"{topic} as {wanted}: {reader.topics()}", step=0.02)
+            wait_until(sent, 30, lambda: f"{topic} as {wanted}: {reader.topics()}")
 
         arrives(here, "alerts/fire", there, "alerts/fire")
         arrives(here, "local/a/b", there, "site1/a/b")

@@ -104,7 +104,7 @@ def test_a_stopped_receiver_gives_its_events_back_while_new_lines_flow(net):
     def arrived():
         write()
         return set(readers.lines(stopped.events_dir, "clicks") + readers.lines(other.events_dir, "clicks"))
-    wait_until(lambda: arrived() and all(readers.lines(one.events_dir, "clicks") for one in (stopped, other)), 10, step=0.02)
+    wait_until(lambda: arrived() and all(readers.lines(one.events_dir, "clicks") for one in (stopped, other)), 10)
     stopped.freeze(mid_flight=True)
     expected = {writers.line("s", number, 32)[:-1] for number in range(written + 8)}
     wait_until(lambda: arrived() >= expected, 15, lambda: f"{len(expected - arrived())} of {len(expected)} lines wait")

@@ -103,7 +103,7 @@ def test_tap_shows_lines_and_messages(line_of_nodes, net):
                 subprocess.run(["mosquitto_pub", "-p", str(edge.mqtt_port), "-t", "sensors/a", "-m", "21", "-q", "1"], check=True)
             return tap.process.poll() is not None
 
-        wait_until(produce, SECONDS, step=0.02)
+        wait_until(produce, SECONDS)
         code, out, error = tap.end()
         assert code == 0 and len(out.splitlines()) == 2, (node.name, route, out, error)
         assert (" clicks: click" if source == "lines" else " sensors sensors/a: 21") in out
@@ -154,7 +154,7 @@ def test_trace_shows_one_client_without_secrets(net):
             read(other, 4)
         return "packet=pingresp" in node.log()
 
-    wait_until(traced, SECONDS, step=0.02)
+    wait_until(traced, SECONDS)
     traced()  # the trace may have begun in the middle of the last round
     while sum("pingresp" in one for one in lines) < 2:
         lines.append(trace.line())

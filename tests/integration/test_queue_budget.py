@@ -108,7 +108,7 @@ def test_a_disk_that_another_program_fills_evicts_no_session(broker, end, size):
     fill(ballast)
     wait_until(lambda: "disk_full" in alarm_codes(node), 30, node.status)
     late = Session(node.mqtt_port, "late", clean=True, v=5)
-    wait_until(lambda: late.send_publish("kept", "x", 1, retain=True).expect("puback").reason == 0x97, 30, step=0.02)
+    wait_until(lambda: late.send_publish("kept", "x", 1, retain=True).expect("puback").reason == 0x97, 30)
     wait_decision(node, "disk_full", client_id="late", topic="kept")
     if end:
         getattr(node, end)()

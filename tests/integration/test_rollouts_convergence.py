@@ -214,7 +214,7 @@ def test_outages_of_the_manager_do_not_restart_the_time_of_a_fault(shops):
         wait_until(lambda: is_connected(till.gateway), 90, till.gateway.log, step=0.2)
         time.sleep(5)
         return is_reverted()
-    wait_until(reverts_between_outages, 120, log.read_text, step=0.02)
+    wait_until(reverts_between_outages, 120, log.read_text)
     assert "is unreachable" in shops.wait_phases("reverted")["detail"]
 
 

@@ -98,7 +98,7 @@ def test_who_only_listens_is_answered_while_the_disk_hangs(node, disk):
             while unsent := unsent or next(packets, b""):
                 unsent = unsent[sender.send(unsent):]
         return node.status()["mqtt"]["limit_journal"]
-    wait_until(held_back, 30, node.status, step=0.02)
+    wait_until(held_back, 30, node.status)
 
     @eventually
     def _():

@@ -75,7 +75,7 @@ def test_a_costly_chain_suspends_its_address_at_listeners_that_ask_for_certifica
     context = client_context(authority.ca, *authority.issue("device"))
     with log_in(asking, context, "127.0.0.2") as established, open_tcp(asking, "127.0.0.2") as hostile:
         send_costly_chain(hostile)
-        wait_until(lambda: refused(asking, context, "127.0.0.2"), WAIT, step=0.02)
+        wait_until(lambda: refused(asking, context, "127.0.0.2"), WAIT)
         assert alive(established)
         log_in(other, context, "127.0.0.2").close()
         log_in(asking, context, "127.0.0.3").close()
@@ -107,5 +107,5 @@ def test_costly_unused_certificates_in_a_valid_chain_suspend_its_address(net, au
     honest = context_with(leaf + intermediate)
     log_in(port, honest, "127.0.0.2").close()
     refused(port, context_with(leaf + 11 * expired + intermediate), "127.0.0.2")  # the suspension may end this handshake, too
-    wait_until(lambda: refused(port, honest, "127.0.0.2"), WAIT, step=0.02)
+    wait_until(lambda: refused(port, honest, "127.0.0.2"), WAIT)
     log_in(port, honest, "127.0.0.3").close()

@@ -44,7 +44,7 @@ class Site:
 
     def wait_subscribed(self, topic):
         here, there = self.client(self.node.mqtt_port, topic), self.client(self.port)
-        wait_until(lambda: there.publish(topic, b"", 1) and here.payloads(), 20, f"the subscription to {topic}", step=0.02)
+        wait_until(lambda: there.publish(topic, b"", 1) and here.payloads(), 20, f"the subscription to {topic}")
 
     def end(self):
         for client in self.clients:

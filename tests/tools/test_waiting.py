@@ -1,4 +1,4 @@
-"""eventually() and the pauses of tests/harness/waiting.py."""
+"""eventually() of tests/harness/waiting.py."""
 import itertools
 
 import pytest
@@ -24,7 +24,7 @@ def test_all_assertions_must_pass_in_the_same_run():
     assert found == 6 and next(numbers) == 7
 
 
-def test_the_last_failure_fails_the_test(impatient):
+def test_the_last_failure_fails_the_test_and_is_no_missed_deadline(impatient):
     runs = []
     with pytest.raises(AssertionError) as failure:
         @eventually(seconds=1)
@@ -39,12 +39,3 @@ def test_another_error_fails_at_once():
     divisors = iter([0, 1])
     with pytest.raises(ZeroDivisionError):
         eventually(lambda: 1 / next(divisors))
-
-
-def test_a_long_wait_polls_rarely_and_ends_at_most_a_tenth_late():
-    waited, polls = 0, 0
-    while waited < 60:
-        pause = waiting.pause(None, waited, 0)
-        assert waiting.STEP <= pause <= max(waiting.STEP, waited / 10)
-        waited, polls = waited + pause, polls + 1
-    assert polls < 300 and waiting.pause(0.01, waited, 0) == 0.01
