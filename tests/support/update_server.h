@@ -45,7 +45,7 @@ class UpdateServer {
       if (!connection.open()) return;
       std::string request;
       char piece[1024];
-      while (request.find("\r\n\r\n") == std::string::npos) {
+      while (!request.contains("\r\n\r\n")) {
         const ssize_t count = ::recv(connection.get(), piece, sizeof(piece), 0);
         if (count <= 0) break;
         request.append(piece, static_cast<size_t>(count));

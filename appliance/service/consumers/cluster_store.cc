@@ -233,8 +233,12 @@ struct Outcomes {
 void serve_members(const Context& context) {
   context.peers->serve(kEventsService, [&context](const std::string&, ByteView request, port::Peers::Respond respond) {
     const BatchDone done = [reply = std::make_shared<port::Peers::Respond>(std::move(respond))](Result<Batch> batch) {
-      (*reply)(peer::pack(batch ? MemberAnswer{.batch = std::move(*batch)}
-                                : MemberAnswer{std::string(batch.error().code.name()), batch.error().detail}));
+      MemberAnswer answer;
+      if (batch)
+        answer.batch = std::move(*batch);
+      else
+        answer = {std::string(batch.error().code.name()), batch.error().detail};
+      (*reply)(peer::pack(answer));
     };
     const auto call = peer::unpack<Call>(request);
     if (!call) return done(fail(errors::bad_request, "malformed call"));
