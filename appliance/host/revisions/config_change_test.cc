@@ -161,9 +161,10 @@ TEST_F(FileRevisions, leave_a_file_that_another_program_has_replaced) {
 TEST_F(ConfigChangeTest, an_older_release_selects_no_removed_credential) {
   write(text("info") + "[[broker.psk_identity]]\nidentity = 'gone'\nkey = '01'\n");
   const std::string newer = text("warn") + "[cluster.store]\ninsecure_plain = true\n";
-  ASSERT_EQ(run([&](ConfigChange& c) { return c.apply(newer, {}); }).exit, 0);
+  const Feature table[] = {{.name = "plain HTTP", .since = "0.6.0", .key = "cluster.store.insecure_plain"}};
   ServiceWithPowerCut service(-1);
-  ASSERT_EQ(ConfigChange(file(), "0.4.0", service).boot().exit, 0);
+  ASSERT_EQ(ConfigChange(file(), "0.6.0", service, table).apply(newer, {}).exit, 0);
+  ASSERT_EQ(ConfigChange(file(), "0.5.0", service, table).boot().exit, 0);
   const std::string selected = read_file(file(), 4096).value();
   EXPECT_TRUE(selected.contains("info") && !selected.contains("gone")) << selected;
 }
