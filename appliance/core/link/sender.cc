@@ -113,7 +113,7 @@ class SenderCore final : public Sender {
   SenderWindow window_{state_, partitions_, parking_, range_owners_, schedule_};
   SenderFlow flow_{state_, parking_, schedule_, window_};
   SenderOrder order_{state_, schedule_};
-  SenderDispatch dispatch_{state_, partitions_, parking_, range_owners_, schedule_, window_, flow_, order_};
+  SenderDispatch dispatch_{state_, partitions_, range_owners_, schedule_, window_, flow_, order_};
   SenderConnections connections_{state_, partitions_, parking_, range_owners_, schedule_, window_};
   bool started_ = false;
 };

@@ -9,7 +9,6 @@
 #include "core/link/sender_hash.h"
 #include "core/link/sender_order.h"
 #include "core/link/sender_pace.h"
-#include "core/link/sender_parking.h"
 #include "core/link/sender_schedule.h"
 #include "core/link/sender_state.h"
 #include "core/link/sender_strict.h"
@@ -19,12 +18,10 @@ namespace ph::link {
 
 class SenderDispatch {
  public:
-  SenderDispatch(SenderState& state, SenderPartitions& partitions, SenderParking& parking,
-                 SenderRangeOwners& range_owners, SenderSchedule& schedule, SenderWindow& window, SenderFlow& flow,
-                 SenderOrder& order)
+  SenderDispatch(SenderState& state, SenderPartitions& partitions, SenderRangeOwners& range_owners,
+                 SenderSchedule& schedule, SenderWindow& window, SenderFlow& flow, SenderOrder& order)
       : state_(state),
         partitions_(partitions),
-        parking_(parking),
         range_owners_(range_owners),
         schedule_(schedule),
         window_(window),
@@ -56,7 +53,6 @@ class SenderDispatch {
 
   SenderState& state_;
   SenderPartitions& partitions_;
-  SenderParking& parking_;
   SenderRangeOwners& range_owners_;
   SenderSchedule& schedule_;
   SenderWindow& window_;
