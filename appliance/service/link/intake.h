@@ -138,7 +138,6 @@ class Intake : public commit::Participant {
   port::Loop& loop_;
   port::KeyedStore& store_;
   commit::Committer& committer_;
-  chunk::FilesSink* sink_;
   PendingFarAcks far_acks_;
   EventPlacer placer_;
   std::unique_ptr<link::ReceiverStreams> streams_;
