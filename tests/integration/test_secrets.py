@@ -32,7 +32,7 @@ FORMS = {r"(?i)contraseña=(?P<secret>\S+)": ["CONTRASEÑA=" + WORD, "contraseñ
          r"token=(?P<secret>\w+)": ["token=" + WORD],
          r"(?i)\bпароль\b (?P<secret>[^ ]+)": ["Пароль " + WORD],
          r'say "(?P<secret>[^"]+)"': [f'say "{WORD}"'],
-         r"\b7\d{15}\b": [CARD]}
+         r"\b79777\d{11}\b": [CARD]}  # any 16 digits could also be the hash in the cursor of a journal entry
 COLOURS = ["\x1b[0m", "\x1b[1;31m", "\x1b[38;5;208m", "\x1b(B\x1b[m"]
 WIDE = ["utf-16-le", "utf-16-be", "utf-32-le", "utf-32-be"]
 SEEDS = [int(os.environ["PH_SEED"])] if os.environ.get("PH_SEED") else range(1, 9 if FULL else 2)
