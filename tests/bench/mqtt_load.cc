@@ -14,14 +14,22 @@
 //   retained  `topics` retained messages are set, then each subscriber subscribes to all (topics=20000 subscribers=1)
 //
 //   qos=0|1|2  payload=64 bytes  version=4|5  warmup=500 ms  seconds=5  ms=0 more
+//   retain=0   1: each message has the retain flag
 //   persistent=0  1: the subscribers' sessions outlive their connections
 //   window=16  unacknowledged messages per publisher: as fast as the broker takes them. At QoS 0 one in `window` is
 //              sent at QoS 1, so that no broker is measured by how much it drops.
-//   end_to_end=0  1: a message leaves the window when its one subscriber has it.
+//   end_to_end=0  1: a message leaves the window when its one subscriber has it. QoS 0 then needs no QoS 1 among it.
 //   rate=0     instead of a window: that many messages per second in all, evenly spread, whatever the broker does.
 //              Latency then counts from when a message was due, so that a stalled broker is not flattered.
 //   pid=0      the broker's: its CPU time over the measured part, and its resident memory at the end of it
 //   subscribers_port=0 subscribers_pid=0  of another node of a cluster, for the subscribers; its CPU time is added
+//   relay_pid=0  of a node between the two; its CPU time is added
+//   local_subscribers=0  further subscribers to all messages, at the node of the publishers; they count apart
+//   observed=0  1: for a caller that reads counters under load. Prints `warm` after the warm-up, measures after a
+//               byte on the standard input, and keeps up the load after its report until that input ends.
+#include <poll.h>
+#include <unistd.h>
+
 #include <algorithm>
 #include <cstdio>
 #include <cstdlib>
@@ -29,6 +37,7 @@
 #include <map>
 #include <memory>
 #include <string>
+#include <tuple>
 #include <vector>
 
 #include "bench/process_usage.h"
@@ -46,7 +55,8 @@ struct Options {
       {"publishers", 4}, {"subscribers", 4}, {"qos", 0},        {"payload", 64},         {"window", 16},
       {"rate", 0},       {"topics", 20000},  {"filters", 50},   {"seconds", 5},          {"warmup", 500},
       {"version", 4},    {"pid", 0},         {"persistent", 0}, {"subscribers_port", 0}, {"subscribers_pid", 0},
-      {"ms", 0},         {"end_to_end", 0}};
+      {"ms", 0},         {"end_to_end", 0},  {"retain", 0},     {"relay_pid", 0},        {"local_subscribers", 0},
+      {"observed", 0}};
   size_t operator[](const char* name) const { return numbers.at(name); }
 };
 
@@ -63,6 +73,7 @@ struct Load {
   bool subscribing = false;  // by subscribe_now()
   uint64_t sent = 0;
   uint64_t delivered = 0;
+  uint64_t delivered_locally = 0;
   size_t ready = 0;    // clients that have CONNACK, and SUBACK for their first filters
   size_t subacks = 0;  // for later filters
   std::vector<uint32_t> latencies_us;
@@ -84,6 +95,7 @@ class Client final : public port::ConnectionHandler {
   }
   void subscribe_to(std::string filter) { filters_.push_back(std::move(filter)); }
   void publish_to(std::string topic) { topics_.push_back(std::move(topic)); }
+  void count_apart() { local_ = true; }
   void retained_once() { retained_ = true; }  // each topic once, retained; then no more
   /// Sends the filters of subscribe_to() since the last call, kFiltersPerPacket in each SUBSCRIBE; load.subacks counts
   /// the responses. Returns the number of packets.
@@ -105,9 +117,9 @@ class Client final : public port::ConnectionHandler {
     mqtt::PublishHead head;
     head.topic = topics_[next_topic_ % topics_.size()];
     ++next_topic_;
-    head.retain = retained_;
+    head.retain = retained_ || retain_;
     head.qos = static_cast<uint8_t>(load_.options["qos"]);
-    if (head.qos == 0 && (retained_ || !load_.options["rate"])) {
+    if (head.qos == 0 && (retained_ || !(load_.options["rate"] || load_.on_delivery))) {
       if (retained_ || ++since_ack_ % load_.options["window"] == 0) head.qos = 1;
     }
     if (head.qos) head.packet_id = ++last_id_ ? last_id_ : ++last_id_;
@@ -190,13 +202,19 @@ class Client final : public port::ConnectionHandler {
   void on_publish(const mqtt::Frame& frame) {
     const auto p = mqtt::decode_publish(frame, load_.version);
     if (!p) fail("a PUBLISH that is none");
-    if (load_.measuring && ++load_.delivered % 16 == 0 && p->payload.size() >= sizeof(int64_t)) {
+    if (local_)
+      ++load_.delivered_locally;
+    else
+      count_delivery(p->payload);
+    if (p->qos > 0) answer(p->qos == 1 ? mqtt::PacketType::puback : mqtt::PacketType::pubrec, p->packet_id);
+  }
+  void count_delivery(ByteView payload) {
+    if (load_.measuring && ++load_.delivered % 16 == 0 && payload.size() >= sizeof(int64_t)) {
       int64_t stamp;
-      std::memcpy(&stamp, p->payload.data(), sizeof stamp);
+      std::memcpy(&stamp, payload.data(), sizeof stamp);
       load_.latency(Instant(Duration(stamp)));
     }
     if (load_.on_delivery) load_.on_delivery();
-    if (p->qos > 0) answer(p->qos == 1 ? mqtt::PacketType::puback : mqtt::PacketType::pubrec, p->packet_id);
   }
   void answer(mqtt::PacketType type, uint16_t id) {
     bytes_.clear();
@@ -210,7 +228,9 @@ class Client final : public port::ConnectionHandler {
   std::vector<std::string> filters_, topics_;
   std::string payload_, bytes_;
   std::unique_ptr<port::Connection> socket_;
+  const bool retain_ = load_.options["retain"] != 0;
   bool retained_ = false;
+  bool local_ = false;
   size_t next_topic_ = 0;
   size_t acked_ = 0;
   size_t since_ack_ = 0;
@@ -266,8 +286,20 @@ class Run {
   void run_for(Duration time) {
     load_.loop.run_until([] { return false; }, time);
   }
+  /// Runs until the standard input has a byte, which it takes, or has ended.
+  void run_until_input() {
+    pollfd input{.fd = STDIN_FILENO, .events = POLLIN};
+    while (::poll(&input, 1, 0) == 0) run_for(1ms);
+    char byte;
+    std::ignore = ::read(STDIN_FILENO, &byte, 1);
+  }
 
   void subscribers() {
+    for (size_t i = 0; i < options_["local_subscribers"]; ++i) {
+      Client& c = add("local");
+      c.subscribe_to("load/#");
+      c.count_apart();
+    }
     for (size_t i = 0; i < options_["subscribers"]; ++i) {
       Client& c = add("sub");
       const std::string number = std::to_string(i);
@@ -321,9 +353,15 @@ class Run {
     else
       for (Client* c : publishing) c->open_window();
     run_for(std::chrono::milliseconds(options_["warmup"]));
+    if (options_["observed"]) {
+      std::puts("warm");
+      std::fflush(stdout);
+      run_until_input();
+    }
     begin();
     run_for(std::chrono::seconds(options_["seconds"]) + std::chrono::milliseconds(options_["ms"]));
     report();
+    if (options_["observed"]) run_until_input();
     return 0;
   }
 
@@ -385,12 +423,12 @@ class Run {
 
   Usage broker_usage() const {
     Usage sum = usage(options_["pid"]);
-    sum.cpu_seconds += usage(options_["subscribers_pid"]).cpu_seconds;
+    sum.cpu_seconds += usage(options_["subscribers_pid"]).cpu_seconds + usage(options_["relay_pid"]).cpu_seconds;
     return sum;
   }
   void begin() {
     load_.measuring = true;
-    load_.sent = load_.delivered = 0;
+    load_.sent = load_.delivered = load_.delivered_locally = 0;
     load_.latencies_us.clear();
     before_ = broker_usage();
     begin_ = load_.loop.now();
@@ -410,6 +448,8 @@ class Run {
     std::printf("seconds %.3f sent_per_s %.0f delivered_per_s %.0f p50_us %u p90_us %u p99_us %u p999_us %u", seconds,
                 static_cast<double>(load_.sent) / seconds, delivered / seconds, percentile(0.5), percentile(0.9),
                 percentile(0.99), percentile(0.999));
+    if (options_["local_subscribers"])
+      std::printf(" local_per_s %.0f", static_cast<double>(load_.delivered_locally) / seconds);
     if (options_["pid"])
       std::printf(" cpu_seconds %.4f per_cpu_second %.0f rss_mib %.1f rss_before_mib %.1f", cpu,
                   cpu > 0 ? delivered / cpu : 0, after.rss_mib, before_.rss_mib);
