@@ -1,11 +1,13 @@
 #include "codec/event/block.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "base/coding.h"
 #include "base/limits.h"
 #include "base/stored_records.h"
 #include "codec/event/line_table.h"
+#include "codec/event/reused_block.h"
 #include "codec/event/summary.h"
 
 namespace ph::event {
@@ -44,7 +46,7 @@ void get_details(Reader& in, RetainedStamp& stamp, PublishTime& published) {
   if ((present & with_time) != 0) published = {in.fixed<uint32_t>(), in.varint(), (present & exact_time) != 0};
 }
 
-/// Fills `b` in place: a block is so large that to move it costs as much as to decode it.
+/// Replaces all fields of `b` in place: a block is so large that to move it costs as much as to decode it.
 Result<> decode_head(ByteView bytes, Block& b, ByteView& payload) {
   Reader r(bytes);
   auto tag = r.fixed<uint8_t>();
@@ -76,18 +78,19 @@ Result<> decode_head(ByteView bytes, Block& b, ByteView& payload) {
   b.accepted_at = from_unix_ms(static_cast<int64_t>(accepted));
   uint64_t hops = r.varint();
   if (!r.ok() || hops > limits::kHopsMax) return fail(errors::malformed, "hop list");
-  b.hops.reserve(hops);
-  for (uint64_t i = 0; i < hops; ++i) b.hops.emplace_back(r.sized(kSiteMax));
-  if (tag >> 4 >= kOriginVersion) {
-    b.node_name = r.sized(kSiteMax);
-    b.file = r.sized(kFileMax);
-  }
-  if (b.kind == BlockKind::message || b.gap) b.topic = r.sized(UINT16_MAX);
-  if (b.kind == BlockKind::message) {
-    b.expiry_seconds_plus_one = r.varint();
-    if (b.expiry_seconds_plus_one > kExpiryMax) return fail(errors::malformed, "expiry");
-    b.properties = r.sized();
-  }
+  b.hops.resize(hops);
+  for (std::string& hop : b.hops) hop = r.sized(kSiteMax);
+  const bool has_origin = tag >> 4 >= kOriginVersion, is_message = b.kind == BlockKind::message;
+  b.node_name = has_origin ? r.sized(kSiteMax) : "";
+  b.file = has_origin ? r.sized(kFileMax) : "";
+  b.topic = is_message || b.gap ? r.sized(UINT16_MAX) : "";
+  b.expiry_seconds_plus_one = is_message ? r.varint() : 0;
+  if (b.expiry_seconds_plus_one > kExpiryMax) return fail(errors::malformed, "expiry");
+  b.properties = is_message ? r.sized() : "";
+  b.stamp = {};
+  b.published = {};
+  b.payload = {};
+  b.table.reset();
   if (tag >> 4 == kDetailsVersion) {
     get_details(r, b.stamp, b.published);
     if (b.kind != BlockKind::message || b.stamp.version > kStampMax || b.published.ms > kAcceptedMax)
@@ -121,21 +124,6 @@ Result<> check(const Block& b) {
   if (b.atomic() ? b.events != 1 : span != p.size())
     return fail(errors::malformed, "position range and payload disagree");
   return {};
-}
-
-Result<> decode_all(const Slice& bytes, Block& block) {
-  ByteView payload;
-  PH_TRY(decode_head(bytes.view(), block, payload));
-  if (has_line_table(bytes.view())) {
-    Reader in(payload);
-    const ByteView encoded = in.sized();
-    payload = in.rest();
-    auto table = LineTable::decode(encoded, payload);
-    if (!table) return fail(errors::malformed, "line table");
-    block.table = std::make_shared<const LineTable>(std::move(*table));
-  }
-  block.payload = bytes.sub(bytes.size() - payload.size());
-  return check(block);
 }
 
 void put_header(const Block& b, std::span<const std::string> hops, std::string& out) {
@@ -201,23 +189,58 @@ std::string encode(const Block& block) {
 
 std::string encode(const Block& block, std::span<const std::string> hops) {
   std::string out;
-  out.reserve(128 + block.category.size() + block.topic.size() + block.properties.size() + block.payload.size() +
-              (block.table ? block.table->memory() / 2 : 0));
+  out.reserve(encoded_size_hint(block));
+  encode_to(block, hops, out);
+  return out;
+}
+
+size_t encoded_size_hint(const Block& block) {
+  return 128 + block.category.size() + block.node_name.size() + block.file.size() + block.topic.size() +
+         block.properties.size() + block.payload.size() + (block.table ? block.table->memory() / 2 : 0);
+}
+
+void encode_to(const Block& block, std::span<const std::string> hops, std::string& out) {
   put_header(block, hops, out);
   out.append(block.payload.view());
-  return out;
+}
+
+Result<> decode_into(const Slice& bytes, Block& block) {
+  ByteView payload;
+  PH_TRY(decode_head(bytes.view(), block, payload));
+  if (has_line_table(bytes.view())) {
+    Reader in(payload);
+    const ByteView encoded = in.sized();
+    payload = in.rest();
+    auto table = LineTable::decode(encoded, payload);
+    if (!table) return fail(errors::malformed, "line table");
+    block.table = std::make_shared<const LineTable>(std::move(*table));
+  }
+  block.payload = bytes.sub(bytes.size() - payload.size());
+  return check(block);
+}
+
+Result<> decode_header_into(ByteView bytes, Block& block) {
+  ByteView payload;
+  return decode_head(bytes, block, payload);
+}
+
+void recycle(Block& block) {
+  constexpr size_t kKeptMax = 1024;
+  block.payload = {};
+  block.table.reset();
+  for (std::string* text : {&block.category, &block.topic, &block.properties})
+    if (text->capacity() > kKeptMax) std::string().swap(*text);
 }
 
 Result<Block> decode(const Slice& bytes) {
   Result<Block> out;
-  if (Result<> decoded = decode_all(bytes, *out); !decoded) out = std::unexpected(std::move(decoded).error());
+  if (Result<> decoded = decode_into(bytes, *out); !decoded) out = std::unexpected(std::move(decoded).error());
   return out;
 }
 
 Result<Block> decode_header(ByteView bytes) {
   Result<Block> out;
-  ByteView payload;
-  if (Result<> decoded = decode_head(bytes, *out, payload); !decoded) out = std::unexpected(std::move(decoded).error());
+  if (Result<> decoded = decode_header_into(bytes, *out); !decoded) out = std::unexpected(std::move(decoded).error());
   return out;
 }
 

@@ -3,6 +3,7 @@
 #include <gtest/gtest.h>
 
 #include "base/random.h"
+#include "codec/event/reused_block.h"
 
 namespace ph::event {
 namespace {
@@ -41,6 +42,32 @@ void expect_equal(const Block& a, const Block& b) {
   EXPECT_EQ(a.topic, b.topic);
   EXPECT_EQ(a.qos, b.qos);
   EXPECT_EQ(a.retain, b.retain);
+}
+
+TEST(Block, a_reused_block_keeps_no_field_of_the_earlier_one) {
+  const Block full{.kind = BlockKind::message,
+                   .category = "c",
+                   .events = 1,
+                   .hops = {"a", "b"},
+                   .node_name = "node",
+                   .file = "client",
+                   .topic = "t",
+                   .qos = 2,
+                   .retain = true,
+                   .expiry_seconds_plus_one = 5,
+                   .properties = "p",
+                   .stamp = {3, 4},
+                   .published = {1, 2, true},
+                   .payload = Slice("x")};
+  const Block plain{.kind = BlockKind::message, .category = "d", .events = 1};
+  const Block line{.category = "e", .id = {.last = 2}, .events = 1, .payload = Slice("y\n")};
+  Block reused;
+  for (const Block* block : {&full, &plain, &full, &line}) {
+    ASSERT_TRUE(decode_into(Slice(encode(*block)), reused));
+    EXPECT_EQ(encode(reused), encode(*block));
+  }
+  EXPECT_EQ(reused.topic + reused.properties, "");
+  EXPECT_FALSE(reused.stamp || reused.published.clock != 0 || reused.expiry_seconds_plus_one != 0);
 }
 
 }  // namespace

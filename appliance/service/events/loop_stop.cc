@@ -7,15 +7,14 @@
 #include "base/coding.h"
 #include "codec/event/block.h"
 #include "codec/event/passed_over.h"
+#include "codec/event/reused_block.h"
 #include "service/events/packed.h"
 
 namespace ph::relay {
 namespace {
 
 bool passed(const Slice& encoded, const std::vector<event::NodeMark>& nodes, event::Block& block) {
-  auto decoded = event::decode_header(encoded.view());
-  if (!decoded || decoded->hops.empty() || decoded->gap) return false;
-  block = std::move(*decoded);
+  if (!event::decode_header_into(encoded.view(), block) || block.hops.empty() || block.gap) return false;
   return std::ranges::any_of(nodes, [&](const event::NodeMark& node) { return event::has_passed(block, node); });
 }
 
@@ -31,18 +30,16 @@ void put_gap(std::string& out, uint64_t span, event::Block& gap) {
 
 port::Batch without_loops(port::Batch batch, const std::vector<event::NodeMark>& nodes, uint64_t& looped) {
   if (nodes.empty()) return batch;
+  event::Block block;
   bool any = false;  // hardly ever: then nothing is copied
-  for_each_block(batch.packed, batch.first, batch.last, [&](uint64_t, uint64_t, const Slice& encoded) {
-    event::Block block;
-    any = any || passed(encoded, nodes, block);
-  });
+  for_each_block(batch.packed, batch.first, batch.last,
+                 [&](uint64_t, uint64_t, const Slice& encoded) { any = any || passed(encoded, nodes, block); });
   if (!any) return batch;
   std::string packed;
   uint64_t span = 0;  // of the run that is left out
   event::Block gap;
   const uint64_t before = looped;
   for_each_block(batch.packed, batch.first, batch.last, [&](uint64_t first, uint64_t last, const Slice& encoded) {
-    event::Block block;
     if (passed(encoded, nodes, block)) {
       if (span == 0) gap.id = block.id;
       span += last - first;

@@ -10,6 +10,7 @@
 #include "base/stored_records.h"
 #include "codec/event/block.h"
 #include "codec/event/line_positions.h"
+#include "codec/event/reused_block.h"
 #include "core/link/packed.h"
 
 namespace ph::relay {
@@ -81,14 +82,15 @@ StreamId RenewedIds::renewed(StreamId stream, uint64_t accepted_ms) const {
 void RenewedIds::apply(port::Batch& batch) const {
   if (runs_.empty()) return;
   std::string packed;
+  event::Block block;
   link::for_each_block(batch.packed, batch.first, batch.last, [&](uint64_t first, uint64_t last, const Slice& encoded) {
-    const auto block = event::decode_header(encoded.view());
-    const bool is_own = block && block->id.origin == self_ && block->hops.empty();
+    const bool is_own =
+        event::decode_header_into(encoded.view(), block) && block.id.origin == self_ && block.hops.empty();
     // The ids of the lines of a file derive from their hop stream, which is renewed itself.
-    if (!is_own || event::is_of_source_file(*block, first, last)) return;
+    if (!is_own || event::is_of_source_file(block, first, last)) return;
     const auto parts = event::split(encoded.view());
-    const StreamId stream = parts ? renewed(block->id.stream, parts->accepted_ms) : block->id.stream;
-    if (stream == block->id.stream) return;
+    const StreamId stream = parts ? renewed(block.id.stream, parts->accepted_ms) : block.id.stream;
+    if (stream == block.id.stream) return;
     if (packed.empty()) packed = batch.packed.view();
     std::string id;
     put_fixed<uint64_t>(id, stream.value);

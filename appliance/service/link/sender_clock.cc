@@ -4,6 +4,7 @@
 #include <string>
 #include <utility>
 
+#include "codec/event/reused_block.h"
 #include "core/link/packed.h"
 #include "service/events/message_age.h"
 
@@ -47,14 +48,17 @@ void SenderClock::convert(link::Events& events) const {
   if (!link::for_each_block(events.packed, events.first, events.last, look) || !any) return;
   std::string out;
   out.reserve(events.packed.size());
+  event::Block block;
+  std::string converted;
   link::for_each_block(events.packed, events.first, events.last, [&](uint64_t from, uint64_t to, const Slice& bytes) {
     put_varint(out, to - from);
     if (!concerns(bytes.view())) return put_sized(out, bytes.view());
-    auto block = event::decode(bytes);
-    const std::optional<Age> age = block ? age_on_arrival(*block) : std::nullopt;
+    const std::optional<Age> age = event::decode_into(bytes, block) ? age_on_arrival(block) : std::nullopt;
     if (!age) return put_sized(out, bytes.view());
-    block->published = publish_time(own_, loop_.now(), *age);
-    put_sized(out, event::encode(*block));
+    block.published = publish_time(own_, loop_.now(), *age);
+    converted.clear();
+    event::encode_to(block, block.hops, converted);
+    put_sized(out, converted);
   });
   events.packed = Slice(std::move(out));
 }

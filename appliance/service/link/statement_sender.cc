@@ -7,7 +7,7 @@
 #include "base/coding.h"
 #include "base/hash.h"
 #include "base/log.h"
-#include "codec/event/block.h"
+#include "codec/event/reused_block.h"
 #include "codec/link/statement.h"
 #include "service/events/packed.h"
 
@@ -122,12 +122,13 @@ void StatementSender::catch_up(Channel& channel) {
 
 void StatementSender::offered(const port::Batch& batch) {
   if (options_.relays || !statements_.after(0)) return;
-  for_each_block(batch.packed, batch.first, batch.last, [this](uint64_t, uint64_t, const Slice& encoded) {
-    const auto block = event::decode_header(encoded.view());
-    if (!block || picked_up_.contains(block->id.origin) || statements_.name_of(block->id.origin).empty()) return;
+  event::Block block;
+  for_each_block(batch.packed, batch.first, batch.last, [&](uint64_t, uint64_t, const Slice& encoded) {
+    if (!event::decode_header_into(encoded.view(), block)) return;
+    if (picked_up_.contains(block.id.origin) || statements_.name_of(block.id.origin).empty()) return;
     if (picked_up_.size() == kPickedUpMax) picked_up_.clear();
-    picked_up_.insert(block->id.origin);
-    for (const Statements::Held* held : statements_.chain_of(block->id.origin))
+    picked_up_.insert(block.id.origin);
+    for (const Statements::Held* held : statements_.chain_of(block.id.origin))
       for (const Channel& channel : std::views::values(channels_)) pass_on(channel, *held);
   });
 }
