@@ -146,6 +146,13 @@ bool PageSamples::contests(const event::Block& block, uint64_t known_end, bool d
   return differs || (contested && !same);
 }
 
+void PageSamples::clear() {
+  samples_.clear();
+  if (samples_.capacity() > 2 * kSamplesMax) samples_.shrink_to_fit();
+  latest_ms_ = 0;
+  contested_ = {};
+}
+
 void PageSamples::encode(std::string& out) const {
   if (samples_.empty() && contested_.last == 0) return;
   for (const uint64_t n : {latest_ms_, contested_.first, contested_.last - contested_.first, uint64_t{samples_.size()}})

@@ -41,6 +41,10 @@ class PageSamples {
   /// holds for all positions up to `known_end`, unless a sample shows the opposite. `differs`: other samples show one.
   bool contests(const event::Block& block, uint64_t known_end, bool differs = false);
 
+  /// Forgets everything, but keeps the memory of a few samples.
+  void clear();
+  void reserve(size_t samples) { samples_.reserve(samples); }
+
   void encode(std::string& out) const;
   /// Malformed input leaves no samples.
   void decode(Reader& in);

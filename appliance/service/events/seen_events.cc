@@ -1,7 +1,6 @@
 #include "service/events/seen_events.h"
 
 #include <algorithm>
-#include <unordered_set>
 #include <utility>
 
 #include "base/coding.h"
@@ -25,6 +24,7 @@ constexpr uint64_t kFirstEra = uint64_t{1} << 63U;  // in keys, behind all gener
 constexpr uint16_t kFirstSlice = 1U << 15U;         // in names, behind all parts
 constexpr uint64_t kEraBytesStep = 64 << 10;        // d/state follows the size of an era in these steps
 constexpr uint64_t kSlicesCompared = 8;             // at each end of a block
+constexpr size_t kSparePagesMax = 256;
 
 int page_bits(event::BlockKind kind) {
   return kind == event::BlockKind::message ? 12 : 24;
@@ -39,23 +39,30 @@ uint64_t slice_size(event::BlockKind kind) {
   return kind == event::BlockKind::message ? 16 : PageSamples::kKeptMax;
 }
 
-/// Returns the beginning of the names of the pages of a stream.
-std::string stem_of(std::string_view scope, const event::EventId& id) {
-  std::string name;
+/// Sets `name` to the beginning of the names of the pages of a stream.
+void set_stem(std::string& name, std::string_view scope, const event::EventId& id) {
+  name.clear();
   name.reserve(kPartKeySize);
   put_key(name, link::target_hash(scope));
   name.append(id.origin.bytes());
   put_key(name, id.stream.value);
-  return name;
 }
 
-std::string slice_name(std::string_view scope, const event::Block& block, uint64_t position) {
-  std::string name = stem_of(scope, block.id);
+/// Returns `name`.
+const std::string& set_slice_name(std::string& name, std::string_view scope, const event::Block& block,
+                                  uint64_t position) {
+  set_stem(name, scope, block.id);
   const int bits = page_bits(block.kind);
   put_key(name, position >> bits);
   const uint64_t number = kFirstSlice + position % (uint64_t{1} << bits) / slice_size(block.kind);
   name.push_back(static_cast<char>(number >> 8U));
   name.push_back(static_cast<char>(number));
+  return name;
+}
+
+std::string slice_name(std::string_view scope, const event::Block& block, uint64_t position) {
+  std::string name;
+  set_slice_name(name, scope, block, position);
   return name;
 }
 
@@ -157,7 +164,9 @@ std::vector<std::string> SeenEvents::former_routes() const {
 }
 
 std::string SeenEvents::key(uint64_t generation, std::string_view name) const {
-  std::string out(kPagePrefix);
+  std::string out;
+  out.reserve(kPagePrefix.size() + sizeof(generation) + name.size());
+  out.append(kPagePrefix);
   put_key(out, generation);
   out.append(name);
   return out;
@@ -166,7 +175,8 @@ std::string SeenEvents::key(uint64_t generation, std::string_view name) const {
 template <class Visit>
 void SeenEvents::for_each_page(std::string_view scope, event::BlockKind kind, const event::EventId& id, Visit visit) {
   const int bits = page_bits(kind);
-  std::string name = stem_of(scope, id);
+  std::string name;
+  set_stem(name, scope, id);
   const size_t stem = name.size();
   const uint64_t last = end_of(kind, id);
   for (uint64_t at = id.first; at < last;) {
@@ -211,13 +221,14 @@ bool SeenEvents::belongs_in_parts(const Page& whole, event::BlockKind kind, link
 }
 
 SeenEvents::Pages::iterator SeenEvents::page(const std::string& name, bool may_be_stored) {
-  auto [it, fresh] = cache_.try_emplace(name);
+  if (const auto cached = cache_.find(name); cached != cache_.end()) {
+    cached->second.used = loop_.now();
+    if (cached->second.pending == 0) idle_.splice(idle_.end(), idle_, cached->second.place);
+    return cached;
+  }
+  const auto it = add_page(name);
   Page& p = it->second;
   p.used = loop_.now();
-  if (!fresh) {
-    if (p.pending == 0) idle_.splice(idle_.end(), idle_, p.idle);
-    return it;
-  }
   const uint64_t latest = is_slice(name) ? kFirstEra + era_.number : generation_;
   for (uint64_t generation : {latest, latest - 1}) {
     if (!may_be_stored) break;
@@ -238,13 +249,34 @@ SeenEvents::Pages::iterator SeenEvents::page(const std::string& name, bool may_b
     p.ranges.clear();
   }
   evict();  // before it is idle itself: the caller uses it next
-  p.idle = idle_.insert(idle_.end(), &it->first);
+  idle_.splice(idle_.end(), pinned_, p.place);
+  return it;
+}
+
+/// Adds an empty page to the cache, with a place in pinned_.
+SeenEvents::Pages::iterator SeenEvents::add_page(const std::string& name) {
+  if (spare_.pages.empty()) {
+    const auto it = cache_.try_emplace(name).first;
+    it->second.place = pinned_.insert(pinned_.end(), &it->first);
+    return it;
+  }
+  Pages::node_type node = std::move(spare_.pages.back());
+  spare_.pages.pop_back();
+  node.key() = name;
+  PageSamples samples = std::move(node.mapped().samples);
+  samples.clear();
+  node.mapped() = Page();
+  node.mapped().samples = std::move(samples);
+  const auto it = cache_.insert(std::move(node)).position;
+  it->second.place = spare_.places.begin();
+  pinned_.splice(pinned_.end(), spare_.places, it->second.place);
+  *it->second.place = &it->first;
   return it;
 }
 
 /// Adds a mark that is neither durable nor undone; the page stays in memory until unpin() has taken back each one.
 void SeenEvents::pin(Page& page) {
-  if (page.pending++ == 0) idle_.erase(page.idle);
+  if (page.pending++ == 0) pinned_.splice(pinned_.end(), idle_, page.place);
 }
 
 /// Adds a mark, and pins its page. The messages of a frame follow each other, and each marks a page and then a slice.
@@ -253,25 +285,30 @@ void SeenEvents::note(Pages::value_type& entry, link::Range range, Marks& marks)
   auto& list = marks.list_;
   for (size_t back = 1; back <= std::min<size_t>(list.size(), 2); ++back) {
     Marks::Mark& earlier = list[list.size() - back];
-    if (earlier.range.last != range.first || earlier.page != entry.first) continue;
+    if (earlier.range.last != range.first || earlier.page != &entry.first) continue;
     earlier.range.last = range.last;
     return;
   }
   pin(entry.second);
-  list.push_back({entry.first, range});
+  list.push_back({&entry.first, range});
 }
 
 void SeenEvents::unpin(const std::string& name) {
   auto it = cache_.find(name);
-  if (--it->second.pending == 0) it->second.idle = idle_.insert(idle_.end(), &it->first);
+  if (--it->second.pending == 0) idle_.splice(idle_.end(), pinned_, it->second.place);
 }
 
 void SeenEvents::evict() {
   while (!idle_.empty()) {
     auto it = cache_.find(*idle_.front());
     if (cache_.size() <= kCachedMax && loop_.now() - it->second.used < kCachedFor) return;
-    idle_.pop_front();
-    cache_.erase(it);
+    if (spare_.pages.size() < kSparePagesMax) {
+      spare_.places.splice(spare_.places.end(), idle_, idle_.begin());
+      spare_.pages.push_back(cache_.extract(it));
+    } else {
+      idle_.pop_front();
+      cache_.erase(it);
+    }
   }
 }
 
@@ -285,12 +322,12 @@ std::vector<link::Range> SeenEvents::unseen(std::string_view scope, event::Block
 }
 
 void SeenEvents::mark(std::string_view scope, event::BlockKind kind, const event::EventId& id, Marks& marks,
-                      const event::Block* sample) {
+                      std::span<const event::Block> blocks) {
   const auto add = [&](Pages::value_type& to, link::Range range) {
     to.second.ranges.add(range.first, range.last);
     note(to, range, marks);
   };
-  bool sampled = false;
+  auto next = blocks.begin(), first_sampled = blocks.end(), last_sampled = blocks.end();
   uint64_t known_end = 0;
   for_each_page(scope, kind, id, [&](Pages::value_type& whole, link::Range range) {
     Page& p = whole.second;
@@ -298,9 +335,11 @@ void SeenEvents::mark(std::string_view scope, event::BlockKind kind, const event
     if (p.ranges.size() >= kPageRangesMax) return;
     // Only new ranges, because undo() removes all of them.
     for (const link::Range& r : missing(whole, kind, range)) {
-      if (sample && r.first == id.first) {
-        p.samples.add(*sample);
-        sampled = true;
+      for (; next != blocks.end() && next->id.first < r.last; ++next) {
+        if (next->id.first < r.first) continue;
+        p.samples.add(*next);
+        first_sampled = std::min(first_sampled, next);
+        last_sampled = next + 1;
       }
       if (!belongs_in_parts(p, kind, r)) {
         add(whole, r);
@@ -309,32 +348,42 @@ void SeenEvents::mark(std::string_view scope, event::BlockKind kind, const event
       for_each_part(whole, kind, r, add);
       p.parts_end = std::max(p.parts_end, r.last);
       pin(p);
-      marks.list_.push_back({whole.first, r});  // stores the end and the samples
+      marks.list_.push_back({&whole.first, r});  // stores the end and the samples
     }
   });
-  if (sample && sampled) keep_recent(scope, *sample, known_end, marks);
+  if (first_sampled != blocks.end()) keep_recent(scope, {first_sampled, last_sampled}, known_end, marks);
 }
 
 /// `known_end`: the pages of the block had no mark from there on. A slice is stored together with a mark in it, so
 /// later ones are new. That is nearly each slice, and to search the store for it would cost two reads of its tables.
-void SeenEvents::keep_recent(std::string_view scope, const event::Block& block, uint64_t known_end, Marks& marks) {
-  const uint64_t size = slice_size(block.kind);
-  const auto slice_at = [&](uint64_t position) {
-    return page(slice_name(scope, block, position), position - position % size < known_end);
+void SeenEvents::keep_recent(std::string_view scope, std::span<const event::Block> blocks, uint64_t known_end,
+                             Marks& marks) {
+  const uint64_t size = slice_size(blocks.front().kind);
+  std::string buffer;
+  Pages::value_type* latest = nullptr;  // its mark pins it
+  uint64_t latest_number = 0;
+  const auto slice_at = [&](uint64_t position) -> Pages::value_type& {
+    if (latest && position / size == latest_number) return *latest;
+    latest_number = position / size;
+    latest = &*page(set_slice_name(buffer, scope, blocks.front(), position), latest_number * size < known_end);
+    if (blocks.front().kind == event::BlockKind::message) latest->second.samples.reserve(size);
+    return *latest;
   };
-  for (std::optional<uint64_t> at = block.id.first; at;) {
-    Pages::value_type& entry = *slice_at(*at);
-    const link::Range positions{*at, *at + std::min(block.id.last - *at, size - *at % size)};
-    at = entry.second.samples.keep(block, positions);
-    if (positions.last == block.id.last) at.reset();
-    note(entry, positions, marks);
+  for (const event::Block& block : blocks) {
+    for (std::optional<uint64_t> at = block.id.first; at;) {
+      Pages::value_type& entry = slice_at(*at);
+      const link::Range positions{*at, *at + std::min(block.id.last - *at, size - *at % size)};
+      at = entry.second.samples.keep(block, positions);
+      if (positions.last == block.id.last) at.reset();
+      note(entry, positions, marks);
+    }
+    if (block.atomic() || block.events <= PageSamples::kKeptLines) continue;
+    const uint64_t last = last_event_before(block, block.id.last);
+    auto& [name, slice] = slice_at(last);
+    slice.samples.keep_last(block);
+    pin(slice);
+    marks.list_.push_back({&name, {last, last + 1}});
   }
-  if (block.atomic() || block.events <= PageSamples::kKeptLines) return;
-  const uint64_t last = last_event_before(block, block.id.last);
-  auto& [name, slice] = *slice_at(last);
-  slice.samples.keep_last(block);
-  pin(slice);
-  marks.list_.push_back({name, {last, last + 1}});
 }
 
 /// A block of lines can cover hundreds of slices. One that continues a snapshot differs from some line up to its end.
@@ -382,7 +431,7 @@ bool SeenEvents::contests(std::string_view scope, const event::Block& block, Mar
     if (!p.samples.contests(block, known_end, differs)) return;
     found = true;
     pin(p);
-    marks.list_.push_back({whole.first, {}});  // stores the contested range
+    marks.list_.push_back({&whole.first, {}});  // stores the contested range
   });
   return found;
 }
@@ -435,37 +484,35 @@ void SeenEvents::put(const Marks& marks, port::WriteBatch& to) {
     to.put(std::string(kStateKey), encode_state());
     era_.bytes_stored = era_.bytes;
   }
-  std::unordered_set<std::string_view> written;
-  const std::string* last = nullptr;
+  ++puts_;
+  std::string value;
   for (const Marks::Mark& m : marks.list_) {
-    if (last && *last == m.page) continue;
-    last = &m.page;
-    if (!written.insert(m.page).second) continue;
-    Page& p = cache_.at(m.page);
-    const bool slice = is_slice(m.page);
-    std::string name = key(slice ? kFirstEra + era_.number : generation_, m.page);
+    Page& p = cache_.at(*m.page);
+    if (std::exchange(p.put_in, puts_) == puts_) continue;
+    const bool slice = is_slice(*m.page);
+    std::string name = key(slice ? kFirstEra + era_.number : generation_, *m.page);
     if (!std::exchange(p.stored, true) && name.size() == kPageKeySize) ++pages_;
-    std::string value(1, static_cast<char>(p.parts_end > 0 ? kSeenPartsVersion : kSeenVersion));
+    value.assign(1, static_cast<char>(p.parts_end > 0 ? kSeenPartsVersion : kSeenVersion));
     if (p.parts_end > 0) put_varint(value, p.parts_end);
     p.ranges.encode(value);
     p.samples.encode(value);
     if (const size_t bytes = name.size() + value.size(); slice && bytes > p.era_bytes)
       era_.bytes += bytes - std::exchange(p.era_bytes, bytes);
-    to.put(std::move(name), std::move(value));
+    to.put(std::move(name), value);
   }
 }
 
 void SeenEvents::durable(const Marks& marks) {
   if (!marks.empty()) state_due_ = false;
-  for (const Marks::Mark& m : marks.list_) unpin(m.page);
+  for (const Marks::Mark& m : marks.list_) unpin(*m.page);
   evict();
 }
 
 void SeenEvents::undo(const Marks& marks) {
   for (const Marks::Mark& m : marks.list_) {
-    cache_.at(m.page).ranges.remove(m.range.first, m.range.last);
-    cache_.at(m.page).samples.remove(m.range);
-    unpin(m.page);
+    cache_.at(*m.page).ranges.remove(m.range.first, m.range.last);
+    cache_.at(*m.page).samples.remove(m.range);
+    unpin(*m.page);
   }
   evict();
 }

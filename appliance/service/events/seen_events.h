@@ -43,6 +43,7 @@
 #include <list>
 #include <memory>
 #include <optional>
+#include <span>
 #include <string>
 #include <unordered_map>
 #include <vector>
@@ -83,7 +84,7 @@ class SeenEvents {
    private:
     friend class SeenEvents;
     struct Mark {
-      std::string page;
+      const std::string* page = nullptr;  // its key in the cache, where the mark pins it
       link::Range range;
     };
     std::vector<Mark> list_;
@@ -104,7 +105,12 @@ class SeenEvents {
   std::vector<link::Range> unseen(std::string_view scope, event::BlockKind kind, const event::EventId& id);
   /// Marks the events. Pass `marks` to put(), and then to durable() or undo().
   void mark(std::string_view scope, event::BlockKind kind, const event::EventId& id, Marks& marks,
-            const event::Block* sample = nullptr);
+            const event::Block* sample = nullptr) {
+    mark(scope, kind, id, marks, std::span(sample, sample ? 1 : 0));
+  }
+  /// `blocks` have the events of `id`, in order, and give the samples. If there are several, all must be unseen().
+  void mark(std::string_view scope, event::BlockKind kind, const event::EventId& id, Marks& marks,
+            std::span<const event::Block> blocks);
   /// Returns true if other events may have been marked under the id of this block.
   bool contests(std::string_view scope, const event::Block& block, Marks& marks);
   /// The samples for a block that contests() has accepted.
@@ -138,9 +144,10 @@ class SeenEvents {
     uint64_t parts_end = 0;  // its parts have no later position
     size_t era_bytes = 0;    // of a slice: the size of its entry in this era
     Instant used{};
-    size_t pending = 0;                            // marks that are neither durable nor undone
-    bool stored = false;                           // in this generation
-    std::list<const std::string*>::iterator idle;  // in idle_, while pending == 0
+    size_t pending = 0;                             // marks that are neither durable nor undone
+    bool stored = false;                            // in this generation
+    uint64_t put_in = 0;                            // the latest call of put() that has written it
+    std::list<const std::string*>::iterator place;  // in idle_ while pending == 0, otherwise in pinned_
   };
   struct Era {
     uint64_t bytes_max = 0;
@@ -162,11 +169,12 @@ class SeenEvents {
   void for_each_part(Pages::value_type& whole, event::BlockKind kind, link::Range range, Visit visit);
   std::vector<link::Range> missing(Pages::value_type& whole, event::BlockKind kind, link::Range range);
   bool belongs_in_parts(const Page& whole, event::BlockKind kind, link::Range range) const;
-  void keep_recent(std::string_view scope, const event::Block& block, uint64_t known_end, Marks& marks);
+  void keep_recent(std::string_view scope, std::span<const event::Block> blocks, uint64_t known_end, Marks& marks);
   template <class Visit>
   void for_each_slice(std::string_view scope, const event::Block& block, Visit visit);
   bool recent_differs(std::string_view scope, const event::Block& block);
   Pages::iterator page(const std::string& name, bool may_be_stored = true);
+  Pages::iterator add_page(const std::string& name);
   void pin(Page& page);
   void note(Pages::value_type& entry, link::Range range, Marks& marks);
   void unpin(const std::string& name);
@@ -191,10 +199,18 @@ class SeenEvents {
   size_t closed_ = 0;  // checkpoints of this generation; they have the limit of the pages
   uint64_t ended_early_ = 0;
   WallTime last_early_{};
-  WallTime before_began_{};             // the previous generation, which is also searched
-  Pages cache_;                         // by name: the key behind the generation
-  std::list<const std::string*> idle_;  // pages without pending marks, least recently used first: these are evicted
-  std::string swept_;                   // sweep() removed everything below this key
+  WallTime before_began_{};               // the previous generation, which is also searched
+  Pages cache_;                           // by name: the key behind the generation
+  std::list<const std::string*> idle_;    // pages without pending marks, least recently used first: these are evicted
+  std::list<const std::string*> pinned_;  // all others
+  /// A new slice begins with every 16th message. It takes over the memory of an evicted one.
+  struct Spare {
+    std::vector<Pages::node_type> pages;
+    std::list<const std::string*> places;  // one for each of the pages
+  };
+  Spare spare_;
+  uint64_t puts_ = 0;
+  std::string swept_;  // sweep() removed everything below this key
   std::unique_ptr<port::Timer> sweep_timer_;
   std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);
 };
