@@ -9,12 +9,22 @@
 #include "codec/event/line_table.h"
 #include "codec/event/passed_over.h"
 #include "codec/event/retained_state.h"
+#include "codec/event/reused_block.h"
 #include "codec/event/self_test.h"
 #include "codec/link/parking.h"
 #include "core/link/retained_runs.h"
 
 namespace ph::relay {
 namespace {
+
+constexpr std::string_view kTooManyRefused = "follows too many refused events in one frame";
+static_assert(2 * BlockRuns::kBytesMax < limits::kRecordMax, "only a run of one block can be too long for a record");
+
+/// Returns the ranges that have a position of `at`. Requires ascending ranges, of which a frame may have many.
+std::span<const link::Range> touching(const std::vector<link::Range>& ranges, link::Range at) {
+  const auto begin = std::ranges::upper_bound(ranges, at.first, {}, &link::Range::last);
+  return {begin, std::ranges::lower_bound(begin, ranges.end(), at.last, {}, &link::Range::first)};
+}
 
 /// Returns the parts of a block of lines that are in `ranges`. Returns none if a range ends within a line: two nodes
 /// then disagree about the lines of the stream, and the whole block is stored.
@@ -27,8 +37,8 @@ std::vector<event::Block> cut_at(const event::Block& block, const std::vector<li
   return parts;
 }
 
-bool is_whole(const std::vector<link::Range>& ranges, const event::Block& block) {
-  return !ranges.empty() && ranges.front() == link::Range{block.id.first, block.id.last};
+bool is_whole(const std::vector<link::Range>& ranges, const event::EventId& id) {
+  return !ranges.empty() && ranges.front() == link::Range{id.first, id.last};
 }
 
 /// Requires ascending ranges.
@@ -102,58 +112,61 @@ EventPlacer::EventPlacer(const IntakeOptions& options, port::Loop& loop, chunk::
       self_(options.self, options.name),
       followers_(loop.random().stream_id()) {}
 
-void EventPlacer::place_new(link::Range position, const Result<event::Block>& block,
-                            const std::vector<link::Range>& all_fresh, PlacedEvents& placed) {
-  // A frame may have many blocks and many fresh ranges: only those that touch the block are looked at.
-  const auto begin = std::ranges::upper_bound(all_fresh, position.first, {}, &link::Range::last);
-  const auto end = std::ranges::lower_bound(begin, all_fresh.end(), position.last, {}, &link::Range::first);
-  const std::span<const link::Range> fresh(begin, end);
-  if (!fresh.empty() && placed.rejects.size() >= kRefusedRangesMax)
-    return reject(placed, position, block ? block->events : 0, "follows too many refused events in one frame");
-  if (!block) {
-    if (!fresh.empty()) reject(placed, position, 0, block.error().to_string());
+void EventPlacer::place_new(const BlockRun& run, const std::vector<link::Range>& all_fresh, PlacedEvents& placed) {
+  const std::span<const link::Range> fresh = touching(all_fresh, run.at);
+  if (fresh.empty()) {
+    if (!run.head().gap) placed.counted.duplicates += run.events();
     return;
   }
+  if (placed.rejects.size() >= kRefusedRangesMax)
+    return reject(placed, run.at, run.events(), std::string(kTooManyRefused));
+  const bool all_new = fresh.front().first <= run.at.first && fresh.front().last >= run.at.last;
+  if (all_new && placed.rejects.size() + run.size() <= kRefusedRangesMax) return place(run, placed);
+  if (run.size() == 1) return place_rest(run.head(), run.at, fresh, all_fresh, placed);
+  run.for_each_part(run.half(), [&](const BlockRun& part) { place_new(part, all_fresh, placed); });
+}
+
+void EventPlacer::reject_malformed(link::Range at, const Error& error, const std::vector<link::Range>& fresh,
+                                   PlacedEvents& placed) {
+  if (touching(fresh, at).empty()) return;
+  reject(placed, at, 0, placed.rejects.size() >= kRefusedRangesMax ? std::string(kTooManyRefused) : error.to_string());
+}
+
+/// Stores the new parts of a block of which other parts have arrived before. `fresh`: the ranges that touch it.
+void EventPlacer::place_rest(event::Block& block, link::Range position, std::span<const link::Range> fresh,
+                             const std::vector<link::Range>& all_fresh, PlacedEvents& placed) {
   uint64_t taken = 0;
   for (const link::Range& r : fresh) {
-    link::Range part{std::max(r.first, position.first), std::min(r.last, position.last)};
-    if (part == position) {
-      taken = block->events;
-      place(*block, position, placed);
-      break;
-    }
-    if (block->gap) {  // a part of the gap was reported before, so the number of events in the rest is unknown
-      taken = block->events;
-      event::Block rest = *block;
+    const link::Range part{std::max(r.first, position.first), std::min(r.last, position.last)};
+    if (block.gap) {  // a part of the gap was reported before, so the number of events in the rest is unknown
+      event::Block rest = block;
       rest.events = 0;
-      place(rest, part, placed);
+      place({rest, part}, placed);
       continue;
     }
     // Batches were cut elsewhere before a crash of the sender: take the lines that are new.
-    if (!ends_whole(*block, position, fresh)) {
-      if (has_several_runs(*block) && is_divisible(*block, position)) {
+    if (!ends_whole(block, position, fresh)) {
+      if (has_several_runs(block) && is_divisible(block, position)) {
         // Only the events that have changed their boundaries are repeated.
-        const uint64_t shift = position.first - block->id.first;
-        for (event::Block& run : event::cut_into_runs(*block)) {
-          const link::Range at{run.id.first + shift, run.id.last + shift};
-          place_new(at, std::move(run), all_fresh, placed);
-        }
+        const uint64_t shift = position.first - block.id.first;
+        for (event::Block& lines : event::cut_into_runs(block))
+          place_new({lines, {lines.id.first + shift, lines.id.last + shift}}, all_fresh, placed);
         return;
       }
       // The block has other event boundaries than the earlier part (another line_max, or an event of several lines that
       // continued). Its new events cannot be separated, and would be lost.
-      taken = block->events;
+      taken = block.events;
       const uint64_t before = placed.counted.events;
-      place(*block, position, placed);
-      if (placed.counted.events > before) recut(*block, position, placed);
+      place({block, position}, placed);
+      if (placed.counted.events > before) recut(block, position, placed);
       break;
     }
-    event::Block rest = event::cut(*block, block->id.first + (part.first - position.first),
-                                   block->id.first + (part.last - position.first));
+    event::Block rest = event::cut(block, block.id.first + (part.first - position.first),
+                                   block.id.first + (part.last - position.first));
     taken += rest.events;
-    place(rest, part, placed);
+    place({rest, part}, placed);
   }
-  if (!block->gap) placed.counted.duplicates += block->events - taken;
+  if (!block.gap) placed.counted.duplicates += block.events - taken;
 }
 
 /// Counts a block that was stored as a whole although a part of it was stored before, with other event boundaries. That
@@ -222,13 +235,15 @@ Result<std::span<const std::string>> EventPlacer::hops_with_sender(const event::
   return placed.hops.with_sender;
 }
 
-void EventPlacer::place(const event::Block& block, link::Range at, PlacedEvents& placed) {
+void EventPlacer::place(const BlockRun& run, PlacedEvents& placed) {
+  event::Block& block = run.head();
+  const link::Range at = run.at;
   if (block.gap && block.topic == event::kPassedOver) {
     placed.end_here(at);
     return;
   }
   if (looped(block)) {
-    placed.counted.looped += block.events;
+    placed.counted.looped += run.events();
     placed.end_here(at);
     return;
   }
@@ -251,64 +266,90 @@ void EventPlacer::place(const event::Block& block, link::Range at, PlacedEvents&
     }
   }
   if (auto fault = event::category_fault(block.category); !fault.empty())
-    return reject(placed, at, block.events, std::string(fault));
-  const NodeId& sender = placed.key.sender;
-  if (const std::string_view parks = parking_reason(sender, placed.parked, block); !parks.empty()) {
-    parked_origins_.add(sender, block);
-    return reject(placed, at, 0, std::string(parks));  // they will come again, so they are not counted
-  }
-  if (options_.peers && !options_.peers->may_send(sender, block)) {
-    event::Block test = block;
-    test.category = event::is_self_test(block) ? options_.peers->test_category(sender, block) : "";
-    if (test.category.empty()) return reject(placed, at, block.events, "its sender may not send this category");
-    return place_unseen(test, at, placed);
-  }
-  placed.adopting = !block.gap && options_.peers && !options_.peers->may_relay(sender, block);
-  if (block.gap || !options_.peers) return place_unseen(block, at, placed);
-  if (block.kind == event::BlockKind::message && !options_.peers->may_publish(sender, block, block.topic))
-    return reject(placed, at, block.events,
-                  options_.peers->certified_name(sender, block).empty()
-                      ? "its relay brings no certified name for the grant of topics"
-                      : "its sender may not send this topic");
-  place_certified(block, at, placed);
+    return reject(placed, at, run.events(), std::string(fault));
+  place_by_topic(run, placed);
 }
 
-/// Replaces the name that the sender has written into the block by the certified one, for outputs and later nodes.
-void EventPlacer::place_certified(event::Block block, link::Range at, PlacedEvents& placed) {
-  block.node_name = std::string(options_.peers->certified_name(placed.key.sender, block));
-  if (placed.adopting) return adopt(block, at, placed);
-  if (!options_.peers->trusts(placed.key.sender, block.id.origin)) withhold_commands(block);
-  place_unseen(block, at, placed);
+/// Rejects the blocks that their sender parks, and the messages whose topic it may not send. These cut the run.
+void EventPlacer::place_by_topic(const BlockRun& run, PlacedEvents& placed) {
+  const NodeId& sender = placed.key.sender;
+  const Peers* const peers = options_.peers;
+  const bool may_send = !peers || peers->may_send(sender, run.head());
+  const bool needs_grant = peers && may_send && run.head().kind == event::BlockKind::message && !run.head().gap;
+  size_t first = 0;  // of the blocks that have passed, and are not placed yet
+  for (size_t i = 0; i < run.size(); ++i) {
+    const event::Block& block = run.blocks[i];
+    const std::string_view parks = parking_reason(sender, placed.parked, block);
+    if (parks.empty() && (!needs_grant || peers->may_publish(sender, block, block.topic))) continue;
+    if (first < i) place_granted(run.part(first, i - first), may_send, placed);
+    first = i + 1;
+    if (!parks.empty()) {
+      parked_origins_.add(sender, block);
+      reject(placed, run.part(i, 1).at, 0, std::string(parks));  // they will come again, so they are not counted
+    } else {
+      reject(placed, run.part(i, 1).at, block.events,
+             peers->certified_name(sender, block).empty() ? "its relay brings no certified name for the grant of topics"
+                                                          : "its sender may not send this topic");
+    }
+  }
+  if (first < run.size()) place_granted(run.part(first, run.size() - first), may_send, placed);
+}
+
+/// `may_send`: the sender has the grant for the category.
+void EventPlacer::place_granted(const BlockRun& run, bool may_send, PlacedEvents& placed) {
+  const NodeId& sender = placed.key.sender;
+  event::Block& head = run.head();
+  if (!may_send) {
+    std::string category = event::is_self_test(head) ? options_.peers->test_category(sender, head) : "";
+    if (category.empty()) return reject(placed, run.at, run.events(), "its sender may not send this category");
+    head.category = std::move(category);
+    return place_unseen(run, placed);
+  }
+  placed.adopting = !head.gap && options_.peers && !options_.peers->may_relay(sender, head);
+  if (head.gap || !options_.peers) return place_unseen(run, placed);
+  place_certified(run, placed);
+}
+
+/// Replaces the name that the sender has written into the blocks by the certified one, for outputs and later nodes.
+void EventPlacer::place_certified(const BlockRun& run, PlacedEvents& placed) {
+  event::Block& head = run.head();
+  if (const std::string_view name = options_.peers->certified_name(placed.key.sender, head); name != head.node_name)
+    head.node_name = name;
+  if (placed.adopting)
+    adopt(run, placed);
+  else if (!options_.peers->trusts(placed.key.sender, head.id.origin))
+    withhold_commands(head);
+  run.share_head();
+  place_unseen(run, placed);
 }
 
 /// Stores a part of a comparison of retained values. It needs the rights of a message, but without them it is left out
 /// in silence, because it is no event.
-void EventPlacer::place_state(const event::Block& block, link::Range at, PlacedEvents& placed) {
+void EventPlacer::place_state(event::Block& block, link::Range at, PlacedEvents& placed) {
   const NodeId& sender = placed.key.sender;
   const Peers* const peers = options_.peers;
   if (block.events != 0 || !event::category_fault(block.category).empty() ||
       (peers && !peers->may_send(sender, block)) || !options_.routes[options_.route_of(block.category)].log)
     return placed.end_here(at);
-  if (!peers) return place_unseen(block, at, placed);
+  if (!peers) return place_unseen({block, at}, placed);
   if (const auto value = event::unwrap_value(block); value && !peers->may_publish(sender, block, value->message.topic))
     return placed.end_here(at);
   placed.adopting = !peers->may_relay(sender, block);
-  place_certified(block, at, placed);
+  place_certified({block, at}, placed);
 }
 
-/// Stores an event as one of its sender, which may not relay the origin that the event names. Otherwise this node, and
-/// every node behind it, would take a later event of that origin for a duplicate.
-void EventPlacer::adopt(const event::Block& block, link::Range at, PlacedEvents& placed) {
-  if (options_.tallies) options_.tallies->adopting(placed.key.sender, block);
-  event::Block own = block;
+/// Makes the head of a run an event of its sender, which may not relay the origin that the event names. Otherwise this
+/// node, and every node behind it, would take a later event of that origin for a duplicate.
+void EventPlacer::adopt(const BlockRun& run, PlacedEvents& placed) {
+  event::Block& head = run.head();
+  if (options_.tallies) options_.tallies->adopting(placed.key.sender, head);
   // Without the mark of its origin, the event would pass for one of its sender, and get that node's `send_commands`.
-  if (own.hops.empty()) event::add_site(own, placed.peer_site);
-  event::keep_origin(own);
+  if (head.hops.empty()) event::add_site(head, placed.peer_site);
+  event::keep_origin(head);
   // The same event gets the same id again, so that a copy from this sender is recognized.
-  own.id.origin = placed.key.sender;
-  own.id.stream.value = mix_bits(fnv1a(block.id.origin.bytes()) + block.id.stream.value) | 1;
-  adopted_events_ += block.events;
-  place_unseen(own, at, placed);
+  head.id.stream.value = mix_bits(fnv1a(head.id.origin.bytes()) + head.id.stream.value) | 1;
+  head.id.origin = placed.key.sender;
+  adopted_events_ += run.events();
 }
 
 /// `category` is empty if the targets of the route do not distinguish categories.
@@ -321,20 +362,23 @@ std::string EventPlacer::scope_of(const std::string& route, bool counts_losses, 
 
 /// An event arrives, its route is renamed, and its second copy comes over a slower path. So the marks of former routes
 /// count, too. That needs marks by category: a category has only one route, but one event may be meant for two routes.
-EventPlacer::Copies EventPlacer::find_copies(const IntakeRoute& route, const std::string& scope,
-                                             const event::Block& block, PlacedEvents& placed) {
+/// For a run of several blocks, only `scopes` and `unseen` are valid, because samples are compared block by block.
+EventPlacer::Copies EventPlacer::find_copies(const IntakeRoute& route, const std::string& scope, const BlockRun& run,
+                                             PlacedEvents& placed) {
   SeenEvents& seen = *options_.seen;
-  Copies out{.unseen = seen.unseen(scope, block.kind, block.id), .route = &route.name, .log = route.log};
-  if (!is_whole(out.unseen, block)) {
-    out.contested = seen.contests(scope, block, placed.marks);
+  const event::Block& block = run.head();
+  const event::EventId id = run.id();
+  Copies out{.unseen = seen.unseen(scope, block.kind, id), .route = &route.name, .log = route.log};
+  if (!is_whole(out.unseen, id)) {
+    out.contested = run.size() == 1 && seen.contests(scope, block, placed.marks);
     out.scopes.push_back(scope);
   }
   for (const FormerRoute& former : options_.former_routes) {
     if (!route.by_category || out.contested || out.unseen.empty()) break;
     const std::string its_scope = scope_of(former.name, true, block.category);
-    const std::vector<link::Range> unseen = seen.unseen(its_scope, block.kind, block.id);
-    if (is_whole(unseen, block)) continue;
-    out.contested = seen.contests(its_scope, block, placed.marks);
+    const std::vector<link::Range> unseen = seen.unseen(its_scope, block.kind, id);
+    if (is_whole(unseen, id)) continue;
+    out.contested = run.size() == 1 && seen.contests(its_scope, block, placed.marks);
     out.scopes.push_back(its_scope);
     if (unseen.empty()) return {{}, out.contested, &former.name, former.log, std::move(out.scopes)};
     // A far acknowledgement can wait for only one log. With ack = "far", a duplicate is better than one that comes too
@@ -368,50 +412,58 @@ bool EventPlacer::must_be_stored(const event::Block& block, link::Range at, cons
 
 /// Stores the events that did not arrive on another link before. Those that did are durable, or become durable with
 /// this group or an earlier one.
-void EventPlacer::place_unseen(const event::Block& block, link::Range at, PlacedEvents& placed, size_t clashes) {
+void EventPlacer::place_unseen(const BlockRun& run, PlacedEvents& placed, size_t clashes) {
+  event::Block& block = run.head();
+  link::Range at = run.at;
+  const auto place_in_parts = [&](size_t count) {
+    run.for_each_part(count, [&](const BlockRun& part) { place_unseen(part, placed); });
+  };
+  const size_t index = options_.route_of(block.category);
+  if (run.size() > 1 && has_filters(index)) return place_in_parts(1);  // a mask can make one too long for a record
   const bool unmarked = (block.gap && !event::is_self_test(block)) || clashes == kClashesMax;
   if (unmarked || !options_.seen) {
-    store(block, at, placed, true);
+    store(index, run, placed, true);
     return;
   }
-  const IntakeRoute& route = options_.routes[options_.route_of(block.category)];
+  const IntakeRoute& route = options_.routes[index];
   const std::string scope =
       scope_of(route.name, route.log != nullptr, route.by_category ? ByteView(block.category) : "");
-  const Copies copies = find_copies(route, scope, block, placed);
+  const Copies copies = find_copies(route, scope, run, placed);
+  if (run.size() > 1 && !copies.scopes.empty()) return place_in_parts(copies.unseen.empty() ? 1 : run.half());
   const std::vector<link::Range>& unseen = copies.unseen;
   if (must_be_stored(block, at, scope, copies, placed)) {
-    event::Block other = block;  // each node derives the same id, so later copies are still recognized
-    other.id.stream.value = mix_bits(block.id.stream.value + 1) | 1;
-    return place_unseen(other, at, placed, clashes + 1);
+    // Each node derives the same id, so later copies are still recognized.
+    block.id.stream.value = mix_bits(block.id.stream.value + 1) | 1;
+    return place_unseen(run, placed, clashes + 1);
   }
   if (unseen.empty()) {
     count_duplicates(block, block.events, placed);
     return placed.wants_far && copies.log && !block.gap ? follow(block, at, copies, placed) : placed.end_here(at);
   }
   // Refused events are not marked: they may arrive with a shorter hop list on another path.
-  const auto keep = [&](const event::Block& part, link::Range range, bool last) {
-    if (store(part, range, placed, last)) options_.seen->mark(scope, part.kind, part.id, placed.marks, &part);
+  const auto keep = [&](const BlockRun& part, bool last) {
+    if (store(index, part, placed, last)) options_.seen->mark(scope, block.kind, part.id(), placed.marks, part.blocks);
   };
-  if (is_whole(unseen, block)) return keep(block, at, true);
+  if (is_whole(unseen, run.id())) return keep(run, true);
   std::vector<event::Block> parts;
   if (!block.atomic()) parts = cut_at(block, unseen);
   if (parts.empty()) {
     const uint64_t before = placed.counted.events;
-    keep(block, at, true);
+    keep(run, true);
     if (placed.counted.events > before) recut(block, at, placed);
     return;
   }
   uint64_t taken = 0;
   const bool divisible = is_divisible(block, at);
-  for (const event::Block& part : parts) {
+  for (event::Block& part : parts) {
     taken += part.events;
     const bool last = &part == &parts.back();
     if (last || !divisible) {
-      keep(part, at, last);
+      keep({part, at}, last);
       continue;
     }
     const uint64_t end = at.last - (block.id.last - part.id.last);
-    keep(part, {std::exchange(at.first, end), end}, true);
+    keep({part, {std::exchange(at.first, end), end}}, true);
   }
   count_duplicates(block, block.events - taken, placed);
 }
@@ -469,19 +521,21 @@ std::string EventPlacer::peer_of(const NodeId& sender) const {
   return name.empty() ? sender.hex() : name;
 }
 
-/// `whole`: no later part of `at` follows.
-bool EventPlacer::store(const event::Block& block, link::Range at, PlacedEvents& placed, bool whole) {
-  const size_t route = options_.route_of(block.category);
-  const bool has_gate = options_.filters && options_.filters->gate_of(route);
-  if (!(has_gate ? append_filtered(route, block, at, placed, whole) : append(route, block, at, placed, whole)))
+/// Stores all blocks of the run, or rejects all. `whole`: no later part of its positions follows.
+bool EventPlacer::store(size_t route, const BlockRun& run, PlacedEvents& placed, bool whole) {
+  if (!(has_filters(route) ? append_filtered(route, run.head(), run.at, placed, whole)
+                           : append(route, run, placed, whole)))
     return false;
-  if (!block.gap) {
-    placed.counted.events += block.events;
-    placed.counted.bytes += block.payload.size();
-    using Arrival = port::TallySink::Arrival;
-    if (options_.tallies)
-      options_.tallies->arrived(block, block.events, placed.adopting ? Arrival::adopted : Arrival::stored);
-  }
+  if (run.head().gap) return true;
+  placed.counted.events += run.events();
+  for (const event::Block& block : run.blocks) placed.counted.bytes += block.payload.size();
+  if (!options_.tallies) return true;
+  // The audit needs the flow, the positions and the latest time.
+  audited_.category = run.head().category;
+  audited_.id = run.id();
+  audited_.accepted_at = std::ranges::max_element(run.blocks, {}, &event::Block::accepted_at)->accepted_at;
+  using Arrival = port::TallySink::Arrival;
+  options_.tallies->arrived(audited_, run.events(), placed.adopting ? Arrival::adopted : Arrival::stored);
   return true;
 }
 
@@ -490,9 +544,9 @@ bool EventPlacer::store(const event::Block& block, link::Range at, PlacedEvents&
 bool EventPlacer::append_filtered(size_t route, const event::Block& block, link::Range at, PlacedEvents& placed,
                                   bool whole) {
   EntryFilters::Dropped dropped;
-  const std::vector<event::Block> kept = options_.filters->filter_block(route, block, dropped);
-  for (const event::Block& part : kept) {
-    if (append(route, part, at, placed, whole && &part == &kept.back())) continue;
+  std::vector<event::Block> kept = options_.filters->filter_block(route, block, dropped);
+  for (event::Block& part : kept) {
+    if (append(route, {part, at}, placed, whole && &part == &kept.back())) continue;
     placed.counted.rejected += block.events - part.events;  // the sender gets all of `at` back
     return false;
   }
@@ -507,63 +561,85 @@ bool EventPlacer::append_filtered(size_t route, const event::Block& block, link:
   return true;
 }
 
-bool EventPlacer::append(size_t route, const event::Block& block, link::Range at, PlacedEvents& placed, bool whole) {
+bool EventPlacer::append(size_t route, const BlockRun& run, PlacedEvents& placed, bool whole) {
   const IntakeRoute& to = options_.routes[route];
-  placed.sync_first = placed.sync_first || !to.shares_syncs || block.qos == 2;
+  const event::Block& head = run.head();
+  placed.sync_first =
+      placed.sync_first || !to.shares_syncs || std::ranges::count(run.blocks, 2, &event::Block::qos) > 0;
   if (options_.shares && (!to.log || to.files) &&
-      !options_.shares->take(peer_of(placed.key.sender), block.category, to.log != nullptr, placed.entries)) {
-    reject(placed, at, block.events, "too many categories of one peer");
+      !options_.shares->take(peer_of(placed.key.sender), head.category, to.log != nullptr, placed.entries)) {
+    reject(placed, run.at, run.events(), "too many categories of one peer");
     return false;
   }
-  if (to.log) {
-    const auto hops = hops_with_sender(block, placed);
-    if (!hops) {
-      reject(placed, at, block.events, hops.error().to_string());
-      return false;
-    }
-    Slice stored(event::encode(block, *hops));
-    if (stored.size() > limits::kRecordMax) {  // a frame can hold it, and the hop made it longer
-      reject(placed, at, block.events, "too long for a record");
-      return false;
-    }
-    // The spool keeps only awaited records for the case that the next node loses them. So a record without positions
-    // of its own is awaited, too.
-    const auto await = [&](uint64_t sequence, bool has_positions, link::Range range) {
-      if (!placed.wants_far) return;
-      if (has_positions) return owe_far(to.name, sequence, std::exchange(placed.parts, 0), range, placed);
-      if (!placed.spare) PendingFarAcks::put_part(to.name, sequence, placed.entries);
-      ++placed.parts;
-    };
-    // A link cannot divide a record, which it must do to balance by a key.
-    if (to.hashes && !block.atomic() && block.events > 1) {
-      const std::vector<event::Block> runs = event::cut_into_lines(block);
-      const bool divisible = whole && is_divisible(block, at);
-      for (const event::Block& run : runs) {
-        const uint64_t sequence = to.log->append(Slice(event::encode(run, *hops)), run.events, run.accepted_at);
-        const uint64_t end = &run == &runs.back() ? at.last
-                             : divisible          ? at.last - (block.id.last - run.id.last)
-                                                  : at.first;
-        await(sequence, whole && end > at.first, {at.first, end});
-        at.first = end;
-      }
-    } else {
-      await(to.log->append(std::move(stored), block.gap ? 0 : block.events, block.accepted_at), whole, at);
-    }
-    placed.need(to.log);
-  } else {
-    PH_ASSERT(sink_, "a route without a log leads to files");
-    if (auto fault = sink_->refuses(block.category); !fault.empty()) {
-      reject(placed, at, block.events, std::string(fault));
-      return false;
-    }
-    if (!block.gap) {
+  if (to.log) return append_to_log(to, run, placed, whole);
+  PH_ASSERT(sink_, "a route without a log leads to files");
+  if (auto fault = sink_->refuses(head.category); !fault.empty()) {
+    reject(placed, run.at, run.events(), std::string(fault));
+    return false;
+  }
+  IntakeCounters& direct = placed.direct[route];
+  if (!head.gap) {
+    for (const event::Block& block : run.blocks) {
       sink_->append(block, placed.peer_site);
-      placed.need(sink_);
+      direct.bytes += block.payload.size();
     }
-    if (whole) placed.end_here(at);
-    IntakeCounters& direct = placed.direct[route];
-    direct.events += block.gap ? 0 : block.events;
-    direct.bytes += block.payload.size();
+    direct.events += run.events();
+    placed.need(sink_);
+  }
+  if (whole) placed.end_here(run.at);
+  return true;
+}
+
+/// Appends one record for each block. The records share one buffer.
+bool EventPlacer::append_to_log(const IntakeRoute& to, const BlockRun& run, PlacedEvents& placed, bool whole) {
+  const event::Block& head = run.head();
+  const auto hops = hops_with_sender(head, placed);
+  if (!hops) {
+    reject(placed, run.at, run.events(), hops.error().to_string());
+    return false;
+  }
+  size_t size = 0;
+  for (const event::Block& block : run.blocks) size += event::encoded_size_hint(block);
+  std::string buffer;
+  buffer.reserve(size);
+  record_ends_.clear();
+  for (const event::Block& block : run.blocks) {
+    event::encode_to(block, *hops, buffer);
+    record_ends_.push_back(buffer.size());
+  }
+  if (record_ends_.front() > limits::kRecordMax) {  // a frame can hold it, and the hop made it longer
+    reject(placed, run.at, run.events(), "too long for a record");
+    return false;
+  }
+  placed.need(to.log);
+  // The spool keeps only awaited records for the case that the next node loses them. So a record without positions
+  // of its own is awaited, too.
+  const auto await = [&](uint64_t sequence, bool has_positions, link::Range range) {
+    if (!placed.wants_far) return;
+    if (has_positions) return owe_far(to.name, sequence, std::exchange(placed.parts, 0), range, placed);
+    if (!placed.spare) PendingFarAcks::put_part(to.name, sequence, placed.entries);
+    ++placed.parts;
+  };
+  // A link cannot divide a record, which it must do to balance by a key.
+  if (to.hashes && !head.atomic() && head.events > 1) {
+    link::Range at = run.at;
+    const std::vector<event::Block> lines = event::cut_into_lines(head);
+    const bool divisible = whole && is_divisible(head, at);
+    for (const event::Block& line : lines) {
+      const uint64_t sequence = to.log->append(Slice(event::encode(line, *hops)), line.events, line.accepted_at);
+      const uint64_t end = &line == &lines.back() ? at.last
+                           : divisible            ? at.last - (head.id.last - line.id.last)
+                                                  : at.first;
+      await(sequence, whole && end > at.first, {at.first, end});
+      at.first = end;
+    }
+    return true;
+  }
+  const Slice records(std::move(buffer));
+  for (size_t i = 0, begin = 0; i < run.size(); begin = record_ends_[i++]) {
+    const event::Block& block = run.blocks[i];
+    Slice record = records.sub(begin, record_ends_[i] - begin);
+    await(to.log->append(std::move(record), block.gap ? 0 : block.events, block.accepted_at), whole, run.part(i, 1).at);
   }
   return true;
 }

@@ -1,5 +1,8 @@
 // EventPlacer: stores the blocks of a frame: in the segment log of their route, or in the files sink. Invalid events
 // are rejected, and events that are here already are dropped. Owned by the intake, on the event plane's loop.
+//
+// Each step takes a run of blocks (block_runs.h), and decides once for all of them. Where their answers may differ, it
+// cuts the run, and takes the parts in order. A step may change the blocks.
 #pragma once
 
 #include <cstdint>
@@ -20,6 +23,7 @@
 #include "service/events/entry_filters.h"
 #include "service/events/intake_totals.h"
 #include "service/events/seen_events.h"
+#include "service/link/block_runs.h"
 #include "service/link/category_shares.h"
 #include "service/link/letter_debts.h"
 #include "service/link/parked_origins.h"
@@ -85,7 +89,7 @@ struct PlacedEvents {
   std::set<uint64_t> recut;  // positions of blocks that are counted
   SeenEvents::Marks marks;
   uint64_t parts = 0;                         // records of the present block that have no positions of their own
-  bool adopting = false;                      // the present block
+  bool adopting = false;                      // the present run
   std::vector<link::Range> durable_end_here;  // placed in files, looped or refused: far with the commit
   std::vector<link::Range> confirmed;         // of earlier frames: their far acknowledgement was withheld
   /// The latest record of EventPlacer::follow().
@@ -123,9 +127,11 @@ class EventPlacer {
   EventPlacer(const IntakeOptions& options, port::Loop& loop, chunk::FilesSink* sink, PendingFarAcks& far_acks,
               UnconfirmedCopies& unconfirmed);
 
-  /// Stores the parts of a block that are in `fresh`. It has this position in its stream.
-  void place_new(link::Range position, const Result<event::Block>& block, const std::vector<link::Range>& fresh,
-                 PlacedEvents& placed);
+  /// Stores the parts of a run that are in `fresh`.
+  void place_new(const BlockRun& run, const std::vector<link::Range>& fresh, PlacedEvents& placed);
+  /// Rejects a block that cannot be decoded, if a part of it is in `fresh`.
+  static void reject_malformed(link::Range at, const Error& error, const std::vector<link::Range>& fresh,
+                               PlacedEvents& placed);
   /// Call it after the last block of a frame.
   void end_frame(PlacedEvents& placed);
   /// Returns true if the events have passed this node before.
@@ -140,12 +146,16 @@ class EventPlacer {
   uint64_t adopted() const { return adopted_events_; }
 
  private:
-  void place(const event::Block& block, link::Range at, PlacedEvents& placed);
+  void place_rest(event::Block& block, link::Range position, std::span<const link::Range> fresh,
+                  const std::vector<link::Range>& all_fresh, PlacedEvents& placed);
+  void place(const BlockRun& run, PlacedEvents& placed);
+  void place_by_topic(const BlockRun& run, PlacedEvents& placed);
+  void place_granted(const BlockRun& run, bool may_send, PlacedEvents& placed);
   bool passes_parked(const NodeId& sender, const event::Block& block) const;
-  void place_state(const event::Block& block, link::Range at, PlacedEvents& placed);
-  void place_certified(event::Block block, link::Range at, PlacedEvents& placed);
-  void adopt(const event::Block& block, link::Range at, PlacedEvents& placed);
-  void place_unseen(const event::Block& block, link::Range at, PlacedEvents& placed, size_t clashes = 0);
+  void place_state(event::Block& block, link::Range at, PlacedEvents& placed);
+  void place_certified(const BlockRun& run, PlacedEvents& placed);
+  void adopt(const BlockRun& run, PlacedEvents& placed);
+  void place_unseen(const BlockRun& run, PlacedEvents& placed, size_t clashes = 0);
   /// The result of the search for earlier copies of a block.
   struct Copies {
     std::vector<link::Range> unseen;
@@ -157,15 +167,16 @@ class EventPlacer {
   bool must_be_stored(const event::Block& block, link::Range at, const std::string& scope, const Copies& copies,
                       PlacedEvents& placed);
   std::string scope_of(const std::string& route, bool counts_losses, ByteView category);
-  Copies find_copies(const IntakeRoute& route, const std::string& scope, const event::Block& block,
-                     PlacedEvents& placed);
+  Copies find_copies(const IntakeRoute& route, const std::string& scope, const BlockRun& run, PlacedEvents& placed);
   void follow(const event::Block& block, link::Range at, const Copies& copies, PlacedEvents& placed);
   void owe_far(const std::string& route, uint64_t sequence, uint64_t parts, link::Range at, PlacedEvents& placed);
   Result<> add_hop(event::Block& block, const PlacedEvents& placed) const;
   Result<std::span<const std::string>> hops_with_sender(const event::Block& block, PlacedEvents& placed) const;
-  bool store(const event::Block& block, link::Range at, PlacedEvents& placed, bool whole);
+  bool has_filters(size_t route) const { return options_.filters && options_.filters->gate_of(route); }
+  bool store(size_t route, const BlockRun& run, PlacedEvents& placed, bool whole);
   bool append_filtered(size_t route, const event::Block& block, link::Range at, PlacedEvents& placed, bool whole);
-  bool append(size_t route, const event::Block& block, link::Range at, PlacedEvents& placed, bool whole);
+  bool append(size_t route, const BlockRun& run, PlacedEvents& placed, bool whole);
+  bool append_to_log(const IntakeRoute& to, const BlockRun& run, PlacedEvents& placed, bool whole);
   void count_duplicates(const event::Block& block, uint64_t events, PlacedEvents& placed) const;
   static void recut(const event::Block& block, link::Range at, PlacedEvents& placed);
   static void reject(PlacedEvents& placed, link::Range at, uint64_t events, std::string reason);
@@ -180,6 +191,9 @@ class EventPlacer {
   uint64_t next_follower_ = 0;
   uint64_t adopted_events_ = 0;
   ParkedOrigins parked_origins_;
+  // Buffers that keep their memory from one run to the next.
+  std::vector<size_t> record_ends_;
+  event::Block audited_;
 };
 
 }  // namespace ph::relay

@@ -4,22 +4,18 @@
 #include <utility>
 
 #include "codec/event/retained_state.h"
+#include "codec/event/reused_block.h"
 #include "codec/event/self_test.h"
+#include "codec/event/summary.h"
 #include "service/events/packed.h"
 
 namespace ph::relay {
-namespace {
-
-constexpr size_t kDecodedKept = 16;  // blocks
-
-}  // namespace
 
 std::string full_queue(const IntakeOptions& options, size_t route) {
   return "queue of route " + options.routes[route].name + " full";
 }
 
-std::optional<HoldReasons> HoldCheck::reason_for(const link::Events& events,
-                                                 std::vector<Result<event::Block>>& decoded) const {
+std::optional<HoldReasons> HoldCheck::reason_for(const link::Events& events) const {
   std::optional<HoldReasons> found;
   const bool any_full = std::ranges::any_of(options_.routes, [](const IntakeRoute& r) { return r.log && r.full(); });
   if (!sink_ && !any_full) {  // then every route has a log
@@ -27,26 +23,28 @@ std::optional<HoldReasons> HoldCheck::reason_for(const link::Events& events,
     if (lasts(reasons)) found = std::move(reasons);
     return found;
   }
+  event::Block block;
+  ByteView checked;  // the category of the latest events that had no reason to wait
   for_each_block(events.packed, events.first, events.last, [&](uint64_t, uint64_t, const Slice& encoded) {
     if (found) return;
-    auto block = event::decode(encoded);
-    if (block && !placer_.looped(*block)) {
-      const size_t route = options_.route_of(block->category);
-      const bool logged = options_.routes[route].log;
-      HoldReasons reasons{.text = std::string(kDiskFull), .logs = logged, .files = !logged};
-      const bool waits = !block->gap || event::is_self_test(*block) || (logged && event::is_retained_state(*block));
-      const auto blocked = logged || !waits ? std::string_view() : sink_->block_reason(block->category);
-      if (any_full && logged && waits && options_.routes[route].full()) {
-        found = HoldReasons{.text = full_queue(options_, route), .route = route};
-      } else if (!blocked.empty()) {
-        reasons.blocked = block->category;
-        reasons.text = "category " + block->category + ": " + std::string(blocked);
-        found = std::move(reasons);
-      } else if (lasts(reasons)) {
-        found = std::move(reasons);
-      }
+    const ByteView category = event::summarize(encoded.view()).category;  // empty for a gap
+    if (!category.empty() && category == checked) return;
+    if (!event::decode_header_into(encoded.view(), block) || placer_.looped(block)) return;
+    checked = category;
+    const size_t route = options_.route_of(block.category);
+    const bool logged = options_.routes[route].log;
+    HoldReasons reasons{.text = std::string(kDiskFull), .logs = logged, .files = !logged};
+    const bool waits = !block.gap || event::is_self_test(block) || (logged && event::is_retained_state(block));
+    const auto blocked = logged || !waits ? std::string_view() : sink_->block_reason(block.category);
+    if (any_full && logged && waits && options_.routes[route].full()) {
+      found = HoldReasons{.text = full_queue(options_, route), .route = route};
+    } else if (!blocked.empty()) {
+      reasons.blocked = block.category;
+      reasons.text = "category " + block.category + ": " + std::string(blocked);
+      found = std::move(reasons);
+    } else if (lasts(reasons)) {
+      found = std::move(reasons);
     }
-    if (decoded.size() < kDecodedKept) decoded.push_back(std::move(block));
   });
   return found;
 }
@@ -75,17 +73,19 @@ std::optional<HoldReasons> HoldCheck::denial_in(const link::StreamKey& key, cons
       std::ranges::none_of(options_.routes, [](const IntakeRoute& route) { return route.has_parked(); }))
     return std::nullopt;
   std::optional<HoldReasons> found;
+  event::Block block;
   for_each_block(events.packed, events.first, events.last, [&](uint64_t, uint64_t, const Slice& encoded) {
     if (found) return;
-    auto block = event::decode_header(encoded.view());
-    if (!block || block->gap || !event::category_fault(block->category).empty()) return;
-    const auto denial = denial_of(key, *block, client.get());
-    if (!denial || placer_.looped(*block)) return;
-    const bool by_topic = block->kind == event::BlockKind::message && denial != link::Denial::category;
+    if (!event::decode_header_into(encoded.view(), block) || block.gap ||
+        !event::category_fault(block.category).empty())
+      return;
+    const auto denial = denial_of(key, block, client.get());
+    if (!denial || placer_.looped(block)) return;
+    const bool by_topic = block.kind == event::BlockKind::message && denial != link::Denial::category;
     std::string text =
-        link::denial_reason(by_topic ? link::topic_entry(block->category, block->topic) : block->category, *denial);
+        link::denial_reason(by_topic ? link::topic_entry(block.category, block.topic) : block.category, *denial);
     // The hold ends with its session, because the next one may be of a sender without PARK, which would wait for ever.
-    auto denied = [this, key, held = std::move(*block), weak = std::weak_ptr(client)] {
+    auto denied = [this, key, held = block, weak = std::weak_ptr(client)] {
       const auto session = weak.lock();
       return session && denial_of(key, held, session.get());
     };

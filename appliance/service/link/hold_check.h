@@ -6,7 +6,6 @@
 #include <optional>
 #include <string>
 #include <string_view>
-#include <vector>
 
 #include "codec/event/block.h"
 #include "codec/link/frames.h"
@@ -29,9 +28,8 @@ class HoldCheck {
             chunk::FilesSink* sink)
       : options_(options), placer_(placer), streams_(streams), sink_(sink) {}
 
-  /// Returns the reason why no event of the frame can be stored now. Appends the first blocks to `decoded`, because
-  /// decoding reads each byte and an agent's frame is a single block.
-  std::optional<HoldReasons> reason_for(const link::Events& events, std::vector<Result<event::Block>>& decoded) const;
+  /// Returns the reason why no event of the frame can be stored now.
+  std::optional<HoldReasons> reason_for(const link::Events& events) const;
   /// Returns a reason if the frame has a category or topic that this node does not take from its sender, and that the
   /// sender does not park. `client` is null if the sender is not connected.
   std::optional<HoldReasons> denial_in(const link::StreamKey& key, const link::Events& events,

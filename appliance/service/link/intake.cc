@@ -165,32 +165,30 @@ bool Intake::take(const link::StreamKey& key, const std::string& peer_site, cons
     log_warn("link_events_malformed", {{"sender", key.sender.hex()}, {"first", events.first}, {"last", events.last}});
     return false;
   }
-  std::vector<Result<event::Block>> decoded;
-  if (held_back(key, events, client, decoded)) {
+  if (held_back(key, events, client)) {
     client->consumed(frame_bytes);
     return true;
   }
-  return enter(arrival, events, decoded);
+  return enter(arrival, events);
 }
 
 void Intake::publish(const link::StreamKey& key, const std::string& peer_site, const link::Events& events,
                      port::WriteBatch with, std::move_only_function<void(bool)> done) {
-  std::vector<Result<event::Block>> decoded;
-  if (held_back(key, events, sessions_.any(key), decoded)) return done(false);
+  if (held_back(key, events, sessions_.any(key))) return done(false);
   auto arrival = std::make_shared<Arrival>();
   arrival->placed.key = key;
   arrival->placed.peer_site = peer_site;
   arrival->placed.entries = std::move(with);
   arrival->client = sessions_.any(key);
   arrival->done = std::move(done);
-  if (!enter(arrival, events, decoded)) arrival->done(false);
+  if (!enter(arrival, events)) arrival->done(false);
 }
 
 /// Holds the stream if nothing of the frame may be taken now.
 bool Intake::held_back(const link::StreamKey& key, const link::Events& events,
-                       const std::shared_ptr<IntakeClient>& client, std::vector<Result<event::Block>>& decoded) {
+                       const std::shared_ptr<IntakeClient>& client) {
   auto why = holds_.denial_in(key, events, client);
-  if (!why) why = holds_.reason_for(events, decoded);
+  if (!why) why = holds_.reason_for(events);
   if (!why && events.wants_far && !events.spare) {
     streams_->far(key, 0, events.far);  // joins ranges, so that there may be room again
     if (std::string peer = peer_of(key.sender); streams_->far_full(peer))
@@ -202,8 +200,7 @@ bool Intake::held_back(const link::StreamKey& key, const link::Events& events,
 }
 
 /// From here on an arrival is part of the next commit. False: too many holes or streams.
-bool Intake::enter(const std::shared_ptr<Arrival>& arrival, const link::Events& events,
-                   std::vector<Result<event::Block>>& decoded) {
+bool Intake::enter(const std::shared_ptr<Arrival>& arrival, const link::Events& events) {
   PlacedEvents& placed = arrival->placed;
   const link::StreamKey& key = placed.key;
   std::string_view name = arrival->client ? arrival->client->node_name() : "";
@@ -221,12 +218,9 @@ bool Intake::enter(const std::shared_ptr<Arrival>& arrival, const link::Events& 
   streams_->note(key, events.checkpoint);
   if (!arrival->fresh.empty()) closing_.erase(key);  // the sender has not yet recorded that it closed the stream
   if (arrival->client && arrival->client->parks) placed.parked = arrival->client->parks->of(key.stream);
-  size_t index = 0;
-  for_each_block(events.packed, events.first, events.last, [&](uint64_t first, uint64_t last, const Slice& block) {
-    bool known = index < decoded.size();
-    placer_.place_new({first, last}, known ? std::move(decoded[index]) : event::decode(block), arrival->fresh, placed);
-    ++index;
-  });
+  runs_.cut(
+      events.packed, arrival->whole, [&](const BlockRun& run) { placer_.place_new(run, arrival->fresh, placed); },
+      [&](link::Range at, const Error& error) { EventPlacer::reject_malformed(at, error, arrival->fresh, placed); });
   placer_.end_frame(placed);
   placed.parked = nullptr;  // the next PARK replaces it
   for (const link::Reject& r : placed.rejects) streams_->reject(key, r.first, r.last, r.reason);

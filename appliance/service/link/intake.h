@@ -1,7 +1,7 @@
 // Intake: stores the events of EVENTS frames from peers. Runs on the event plane's loop, between the link server and
 // the route spools or the files sink.
 //
-//   EVENTS -> new ranges (core/link/receiver_streams) -> per block: valid category? has passed this node? ->
+//   EVENTS -> new ranges (core/link/receiver_streams) -> per run of blocks: valid category? has passed this node? ->
 //   route -> chunk (a route with only the target files) or segment log -> one group commit with the ranges ->
 //   acknowledgement to the session that sent it
 //
@@ -27,6 +27,7 @@
 #include "port/keyed_store.h"
 #include "port/loop.h"
 #include "service/events/intake_totals.h"
+#include "service/link/block_runs.h"
 #include "service/link/event_placer.h"
 #include "service/link/far_debts.h"
 #include "service/link/hold_check.h"
@@ -118,10 +119,8 @@ class Intake : public commit::Participant {
 
  private:
   struct Arrival;
-  bool held_back(const link::StreamKey& key, const link::Events& events, const std::shared_ptr<IntakeClient>& client,
-                 std::vector<Result<event::Block>>& decoded);
-  bool enter(const std::shared_ptr<Arrival>& arrival, const link::Events& events,
-             std::vector<Result<event::Block>>& decoded);
+  bool held_back(const link::StreamKey& key, const link::Events& events, const std::shared_ptr<IntakeClient>& client);
+  bool enter(const std::shared_ptr<Arrival>& arrival, const link::Events& events);
   void committed(const std::shared_ptr<Arrival>& arrival, const Result<>& outcome);
   void hold(const link::StreamKey& key, HoldReasons reasons);
   void arm_retry();
@@ -139,6 +138,7 @@ class Intake : public commit::Participant {
   port::KeyedStore& store_;
   commit::Committer& committer_;
   PendingFarAcks far_acks_;
+  BlockRuns runs_;
   EventPlacer placer_;
   std::unique_ptr<link::ReceiverStreams> streams_;
   HoldCheck holds_;

@@ -1,10 +1,11 @@
 #include "service/link/peer_rules.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <ranges>
 #include <utility>
 
-#include "base/fill_template.h"
 #include "base/name.h"
 #include "base/result.h"
 #include "codec/mqtt/text.h"
@@ -23,8 +24,18 @@ std::string for_any_node(std::string_view filter) {
 
 /// A name with a wildcard or a slash would widen the filter, so it only matches filters without {node}.
 bool matches_for_node(const std::string& filter, std::string_view name, std::string_view topic) {
-  if (!filter.contains("{node}")) return mqtt::matches(filter, topic);
-  return is_name(name) && mqtt::matches(fill_template(filter, {{"{node}", name}}), topic);
+  constexpr std::string_view kNode = "{node}";
+  if (!filter.contains(kNode)) return mqtt::matches(filter, topic);
+  if (!is_name(name)) return false;
+  fmt::memory_buffer filled;  // on the stack, because this runs for each message
+  std::string_view rest = filter;
+  for (size_t at = rest.find(kNode); at != rest.npos; at = rest.find(kNode)) {
+    filled.append(rest.substr(0, at));
+    filled.append(name);
+    rest.remove_prefix(at + kNode.size());
+  }
+  filled.append(rest);
+  return mqtt::matches({filled.data(), filled.size()}, topic);
 }
 
 /// Returns true if `accepts` is true for a filter of the index that may match the topic.
