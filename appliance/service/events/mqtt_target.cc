@@ -1,8 +1,10 @@
 #include "service/events/mqtt_target.h"
 
 #include <algorithm>
+#include <tuple>
 #include <utility>
 
+#include "base/coding.h"
 #include "base/fill_template.h"
 #include "base/guarded.h"
 #include "base/hash.h"
@@ -11,11 +13,11 @@
 #include "codec/event/passed_nodes.h"
 #include "codec/event/replayed.h"
 #include "codec/event/retained_state.h"
+#include "codec/event/reused_block.h"
 #include "codec/mqtt/properties.h"
 #include "codec/mqtt/text.h"
 #include "port/strand_source.h"
 #include "service/events/message_age.h"
-#include "service/events/packed.h"
 
 namespace ph::relay {
 namespace {
@@ -23,8 +25,33 @@ namespace {
 constexpr size_t kMqttBatchBytes = 64UL * 1024;
 constexpr size_t kMqttSettlingMax = 8;
 
-void append_value(std::string& out, std::string_view value) {
-  for (char c : value) out += (c == '+' || c == '#' || c == '\0') ? '_' : c;
+/// Appends the filled template. Unlike fill_template() it needs no new string, because it runs for each message.
+void append_topic(std::string& out, std::string_view text, std::initializer_list<TemplateWord> words) {
+  while (!text.empty()) {
+    const auto* const found =
+        std::ranges::find_if(words, [text](const auto& one) { return text.starts_with(one.word); });
+    if (found == words.end()) {
+      const std::string_view plain = text.substr(0, text.find('{', 1));
+      out.append(plain);
+      text.remove_prefix(plain.size());
+      continue;
+    }
+    // A certificate for "shop-18/door" must not reach the topics of shop-18.
+    const bool is_sender = found->word == "{sender}";
+    out.append(found->value);
+    for (char& c : std::span(out).last(found->value.size()))
+      if (c == '+' || c == '#' || c == '\0' || (is_sender && (c == '/' || c == '{'))) c = '_';
+    text.remove_prefix(found->word.size());
+  }
+}
+
+/// Returns `text` as an empty string, with its memory unless that has an unusual size.
+std::string emptied(std::string& text) {
+  constexpr size_t kKeptMax = 1024;
+  std::string taken = std::move(text);
+  taken.clear();
+  if (taken.capacity() > kKeptMax) taken.shrink_to_fit();
+  return taken;
 }
 
 /// Returns true if a client has published the message at another member, so that the subscribers have had it.
@@ -57,9 +84,25 @@ std::string fill_node(std::string text, std::string_view site, std::string_view 
 
 std::string fill_topic(std::string_view topic_template, std::string_view topic, std::string_view category,
                        std::string_view origin) {
-  return fill_template(topic_template,
-                       {{"{topic}", topic.empty() ? category : topic}, {"{category}", category}, {"{origin}", origin}},
-                       append_value);
+  std::string out;
+  append_topic(out, topic_template,
+               {{"{topic}", topic.empty() ? category : topic}, {"{category}", category}, {"{origin}", origin}});
+  return out;
+}
+
+port::Message& MqttTarget::Sending::add() {
+  if (size_ == all_.size()) all_.emplace_back();
+  return all_[size_++];
+}
+
+void MqttTarget::Sending::keep_only(std::span<const size_t> indexes) {
+  for (size_t i = 0; i < indexes.size(); ++i)
+    if (indexes[i] != i) std::swap(all_[i], all_[indexes[i]]);
+  for (port::Message& message : messages().subspan(indexes.size()))
+    message = {.topic = emptied(message.topic),
+               .properties = emptied(message.properties),
+               .ungranted_sender = emptied(message.ungranted_sender)};
+  size_ = indexes.size();
 }
 
 MqttTarget::MqttTarget(std::string topic_template, port::EventSource& source, port::MessageSink& sink, port::Loop& loop,
@@ -108,11 +151,8 @@ void MqttTarget::pump() {
 }
 
 void MqttTarget::publish_batch() {
-  unpack();
-  if (std::ranges::none_of(pieces_, [this](const Piece& piece) { return needs_mark(piece); })) return next_slice();
-  published->move(batch_->stream, batch_->last, guarded(alive_, [this] {
-                    if (phase_ != Phase::stopped) next_slice();
-                  }));
+  reading_ = {.position = batch_->first};
+  next_slice();
 }
 
 bool MqttTarget::needs_mark(const Piece& piece) const {
@@ -141,50 +181,87 @@ void MqttTarget::settle_published() {
 }
 
 std::string MqttTarget::topic_of(const event::Block& block) const {
-  const std::string_view site = envelope::site_of(block, here_.site);
-  if (!template_.contains("{sender}")) return fill_topic(template_, block.topic, block.category, site);
-  // The receiver has put the certified name into the block. If a relay has brought none, the id still tells senders
-  // apart.
-  std::string sender = block.node_name;
-  if (sender.empty()) sender = block.hops.empty() ? here_.node : block.id.origin.hex();
-  // A certificate for "shop-18/door" must not reach the topics of shop-18, and no name may become a placeholder.
-  std::ranges::replace_if(sender, [](char c) { return c == '/' || c == '{'; }, '_');
-  return fill_topic(fill_template(template_, {{"{sender}", sender}}, append_value), block.topic, block.category, site);
+  std::string topic;
+  write_topic(block, topic);
+  return topic;
 }
 
-void MqttTarget::unpack() {
-  for_each_block(batch_->packed, batch_->first, batch_->last, [&](uint64_t first, uint64_t last, const Slice& encoded) {
-    auto block = event::decode(encoded);
-    std::string fault = block ? "" : block.error().to_string();
-    std::string topic;
-    if (block && event::is_retained_state(*block)) return unpack_state(first, last, std::move(*block));
-    if (block && (block->gap || returns_to(cluster_, *block))) return;
-    if (block) {
-      topic = topic_of(*block);
-      fault = publish_fault(*block, topic);
+void MqttTarget::write_topic(const event::Block& block, std::string& out) const {
+  // The receiver has put the certified name into the block. If a relay has brought none, the id still tells senders
+  // apart.
+  std::string_view sender = block.node_name.empty() && block.hops.empty() ? here_.node : block.node_name;
+  std::string id;
+  if (sender.empty() && !block.hops.empty() && template_.contains("{sender}")) sender = id = block.id.origin.hex();
+  out.clear();
+  append_topic(out, template_,
+               {{"{topic}", block.topic.empty() ? block.category : block.topic},
+                {"{category}", block.category},
+                {"{origin}", envelope::site_of(block, here_.site)},
+                {"{sender}", sender}});
+}
+
+/// Makes piece_ the next block of the batch that has something to publish, unless it is still open. Returns false at
+/// the end of the batch. core/link/packed.h has the format.
+bool MqttTarget::read_piece() {
+  const Slice& packed = batch_->packed;
+  while (!piece_.open) {
+    Reader in(packed.view().substr(reading_.offset));
+    const uint64_t span = in.varint();
+    const size_t size = in.sized().size();
+    if (!in.ok() || span == 0 || span > batch_->last - reading_.position) {
+      event::recycle(piece_.block);
+      return false;
     }
-    if (!fault.empty()) {
-      batch_->events -= block ? block->events : 0;
-      return source_.rejected(batch_->stream, first, last, encoded, fault);
-    }
-    Sender sender = sender_of(*block, topic);
-    pieces_.push_back({first, last, std::move(*block), std::move(topic), std::move(sender)});
-  });
+    reading_.offset = packed.size() - in.rest().size();
+    piece_.first = reading_.position;
+    piece_.last = reading_.position += span;
+    piece_.offset = 0;
+    piece_.offered = piece_.second_hand = piece_.returned = false;
+    piece_.open = unpack(packed.sub(reading_.offset - size, size));
+  }
+  return true;
+}
+
+/// Decodes a block into piece_. Returns false if it is left out.
+bool MqttTarget::unpack(const Slice& encoded) {
+  event::Block& block = piece_.block;
+  const auto reject = [&](uint64_t events, const std::string& fault) {
+    batch_->events -= events;
+    source_.rejected(batch_->stream, piece_.first, piece_.last, encoded, fault);
+    return false;
+  };
+  if (const Result<> decoded = event::decode_into(encoded, block); !decoded)
+    return reject(0, decoded.error().to_string());
+  if (event::is_retained_state(block)) return unpack_state();
+  if (block.gap || returns_to(cluster_, block)) return false;
+  write_topic(block, piece_.topic);
+  if (const std::string_view fault = publish_fault(block, piece_.topic); !fault.empty())
+    return reject(block.events, std::string(fault));
+  ask_sender();
+  return true;
 }
 
 /// An offered value that cannot be published is no dead letter, because it is no event.
-void MqttTarget::unpack_state(uint64_t first, uint64_t last, event::Block block) {
-  auto value = event::unwrap_value(block);
-  if (!value || value->will != 0) return pieces_.push_back({first, last, std::move(block)});
-  event::Block& message = value->message;
-  std::string topic = topic_of(message);
+bool MqttTarget::unpack_state() {
+  auto value = event::unwrap_value(piece_.block);
+  if (!value || value->will != 0) return true;
+  const event::Block& message = piece_.block = std::move(value->message);
+  write_topic(message, piece_.topic);
+  const std::string& topic = piece_.topic;
   const bool may_be_forgotten = link::has_first_topic(message.stamp, topic);  // the broker checks whether it is
-  if ((returns_to(cluster_, message) && !may_be_forgotten) || !publish_fault(message, topic).empty()) return;
+  if ((returns_to(cluster_, message) && !may_be_forgotten) || !publish_fault(message, topic).empty()) return false;
   // Under another topic, a returned command would be a value that no client has published.
-  if (value->returned && (topic != message.topic || message.hops.empty())) return;
-  Sender sender = sender_of(message, topic);
-  pieces_.push_back({first, last, std::move(message), std::move(topic), std::move(sender), 0, true, value->second_hand,
-                     value->returned});
+  if (value->returned && (topic != message.topic || message.hops.empty())) return false;
+  piece_.offered = true;
+  piece_.second_hand = value->second_hand;
+  piece_.returned = value->returned;
+  ask_sender();
+  return true;
+}
+
+void MqttTarget::ask_sender() {
+  piece_.sender = {.ungranted_sender = emptied(piece_.sender.ungranted_sender)};
+  sender_of(piece_.block, piece_.topic, piece_.sender);
 }
 
 /// A route of this node that also has a local target brings this node's own wills, which have no hops.
@@ -197,6 +274,8 @@ void MqttTarget::take_wills(const event::Block& block) {
   const event::Block& message = will->message;
   const std::string topic = topic_of(message);
   if (!publish_fault(message, topic).empty()) return;
+  Sender sender;
+  sender_of(message, topic, sender);
   retained.wills->add(id(), *will,
                       {.topic = topic,
                        .payload = envelope_ ? envelope::mqtt_payload(message, 0, *envelope_) : message.payload,
@@ -204,10 +283,10 @@ void MqttTarget::take_wills(const event::Block& block) {
                        .retain = message.retain,
                        .expiry_seconds_plus_one = message.expiry_seconds_plus_one,
                        .properties = message.properties,
-                       .keeps_command = sender_of(message, topic).keeps_command});
+                       .keeps_command = sender.keeps_command});
 }
 
-void MqttTarget::describe_retained(const Piece& piece, port::Message& message) const {
+void MqttTarget::describe_retained(const Piece& piece, port::Message& message) {
   const event::Block& block = piece.block;
   message.stamp = block.stamp;
   message.offer = port::offer_of(piece.offered, piece.second_hand);
@@ -217,98 +296,119 @@ void MqttTarget::describe_retained(const Piece& piece, port::Message& message) c
   if (!piece.returned && !block.hops.empty())
     message.path =
         link::RetainedPath::of_route(block.category, template_).with_bucket(link::retained_bucket(block.topic));
-  message.provenance = std::make_shared<const std::string>(event::encode_provenance(block));
+  event::Block& of = provenance_.of;
+  if (!provenance_.encoded || of.id.origin != block.id.origin || of.node_name != block.node_name ||
+      of.hops != block.hops) {
+    of.id.origin = block.id.origin;
+    of.node_name = block.node_name;
+    of.hops = block.hops;
+    provenance_.encoded = std::make_shared<const std::string>(event::encode_provenance(of));
+  }
+  message.provenance = provenance_.encoded;
 }
 
 void MqttTarget::next_slice() {
-  slice_.messages.clear();
+  slice_.keep_only({});
   slice_.aged_at = loop_.now();
-  while (slice_.messages.size() < kSliceMessages && !pieces_.empty()) {
-    const event::Block& block = pieces_.front().block;
+  while (slice_.size() < kSliceMessages && read_piece()) {
+    const event::Block& block = piece_.block;
+    if (!block.gap && block.kind == event::BlockKind::lines) {
+      take_lines(piece_);
+      continue;
+    }
     if (!block.gap) {
-      take_from(pieces_.front());
+      take_message(piece_);
     } else if (!event::unwrap_summary(block)) {
       take_wills(block);
-      pieces_.pop_front();
-    } else if (slice_.messages.empty()) {
+    } else if (slice_.size() == 0) {
       retained.answer(block, link::RetainedPath::of_route(block.category, template_));
-      pieces_.pop_front();
     } else {
       break;  // a summary describes the state after the messages before it
     }
+    piece_.open = false;
   }
-  if (slice_.messages.empty() && passing_.empty()) return batch_published();
+  if (reading_.mark != Reading::Mark::due) return send_slice();
+  reading_.mark = Reading::Mark::moved;
+  published->move(batch_->stream, batch_->last, guarded(alive_, [this] {
+                    if (phase_ != Phase::stopped) send_slice();
+                  }));
+}
+
+void MqttTarget::send_slice() {
+  if (slice_.size() == 0 && passing_.empty()) return batch_published();
   pass_on_slice();
 }
 
-/// Adds a message, or as many lines as have room; the piece goes with its last one.
-void MqttTarget::take_from(Piece& piece) {
+void MqttTarget::take_message(Piece& piece) {
   event::Block& block = piece.block;
-  if (block.kind == event::BlockKind::message) {
-    // Other messages have no publish time, and the wall clock of their origin may be wrong.
-    const bool timed = block.published.clock != 0 || block.expiry_seconds_plus_one != 0;
-    const Age age = timed ? age_of(block, clock, loop_.now(), loop_.wall_now()) : Age{};
-    if (remaining_expiry(block, age.time)) {
-      if (envelope_) block.payload = envelope::mqtt_payload(block, 0, *envelope_);
-      if (block.retain && !block.stamp && block.hops.empty() && retained.state)
-        block.stamp = retained.state->next_stamp(piece.topic);
-      if (!piece.offered) pass_on(piece, block.id, block.payload);
-      if (needs_mark(piece) && published->covers(batch_->stream, piece.first)) {
-        if (!block.retain) return pieces_.pop_front();
-        piece.offered = static_cast<bool>(block.stamp);  // a value must arrive, unless the broker has it
-      }
-      slice_.messages.push_back({.topic = std::move(piece.topic),
-                                 .payload = block.payload,
-                                 .qos = block.qos,
-                                 .retain = block.retain,
-                                 .expiry_seconds_plus_one = block.expiry_seconds_plus_one,
-                                 .properties = block.properties,
-                                 .stream = batch_->stream,
-                                 .position = piece.first,
-                                 .identity = identity_hash(block.id),
-                                 .gateway = piece.sender.gateway,
-                                 .ungranted_sender = std::move(piece.sender.ungranted_sender)});
-      slice_.messages.back().from_link = !block.hops.empty() && !piece.offered;
-      slice_.messages.back().age = age.time;
-      slice_.messages.back().age_exact = age.exact;
-      if (block.retain) describe_retained(piece, slice_.messages.back());
-      if (block.stamp && slice_.messages.back().from_link) retained.published_value(age);
-    } else if (!piece.offered) {
-      batch_->events -= block.events;
-      source_.expired(batch_->stream, piece.first, piece.last);
-    }
-    return pieces_.pop_front();
+  // Other messages have no publish time, and the wall clock of their origin may be wrong.
+  const bool timed = block.published.clock != 0 || block.expiry_seconds_plus_one != 0;
+  const Age age = timed ? age_of(block, clock, loop_.now(), loop_.wall_now()) : Age{};
+  if (!remaining_expiry(block, age.time)) {
+    if (piece.offered) return;
+    batch_->events -= block.events;
+    return source_.expired(batch_->stream, piece.first, piece.last);
   }
+  if (envelope_) block.payload = envelope::mqtt_payload(block, 0, *envelope_);
+  if (block.retain && !block.stamp && block.hops.empty() && retained.state)
+    block.stamp = retained.state->next_stamp(piece.topic);
+  if (!piece.offered) pass_on(piece, block.id, block.payload);
+  if (needs_mark(piece)) {
+    reading_.mark = std::max(reading_.mark, Reading::Mark::due);
+    if (published->covers(batch_->stream, piece.first)) {
+      if (!block.retain) return;
+      piece.offered = static_cast<bool>(block.stamp);  // a value must arrive, unless the broker has it
+    }
+  }
+  port::Message& message = slice_.add();
+  message.topic = piece.topic;
+  message.payload = std::move(block.payload);
+  message.qos = block.qos;
+  message.retain = block.retain;
+  message.expiry_seconds_plus_one = block.expiry_seconds_plus_one;
+  message.properties = block.properties;
+  message.stream = batch_->stream;
+  message.position = piece.first;
+  message.identity = identity_hash(block.id);
+  message.gateway = piece.sender.gateway;
+  message.ungranted_sender = piece.sender.ungranted_sender;
+  message.from_link = !block.hops.empty() && !piece.offered;
+  message.age = age.time;
+  message.age_exact = age.exact;
+  if (block.retain) describe_retained(piece, message);
+  if (block.stamp && message.from_link) retained.published_value(age);
+}
+
+/// Adds as many lines as have room. The piece stays open until its last one.
+void MqttTarget::take_lines(Piece& piece) {
+  const event::Block& block = piece.block;
   const ByteView lines = block.payload.view();
   while (piece.offset < lines.size()) {
-    if (slice_.messages.size() == kSliceMessages) return;
+    if (slice_.size() == kSliceMessages) return;
     const size_t end = std::min(lines.find('\n', piece.offset), lines.size());
     event::EventId id = block.id;
     if (!block.atomic()) {
       id.first = event::position_at(block, piece.offset);
       id.last = event::position_at(block, end + 1);
     }
-    const Slice line = envelope_ ? envelope::mqtt_payload(block, piece.offset, *envelope_)
-                                 : event::original_slice(block, piece.offset);
-    pass_on(piece, id, line);
-    const auto [position, part] = piece.place();
-    slice_.messages.push_back(
-        {.topic = piece.topic,
-         .payload = line,
-         .qos = 1,
-         .properties = envelope_ ? std::string() : envelope::mqtt_properties(block, piece.offset, here_),
-         .stream = batch_->stream,
-         .position = position,
-         .part = part,
-         .identity = identity_hash(id)});
-    slice_.messages.back().ungranted_sender = piece.sender.ungranted_sender;
-    slice_.messages.back().from_link = !block.hops.empty();
+    port::Message& message = slice_.add();
+    message.topic = piece.topic;
+    message.payload = envelope_ ? envelope::mqtt_payload(block, piece.offset, *envelope_)
+                                : event::original_slice(block, piece.offset);
+    pass_on(piece, id, message.payload);
+    message.qos = 1;
+    if (!envelope_) message.properties = envelope::mqtt_properties(block, piece.offset, here_);
+    message.stream = batch_->stream;
+    std::tie(message.position, message.part) = piece.place();
+    message.identity = identity_hash(id);
+    message.ungranted_sender = piece.sender.ungranted_sender;
+    message.from_link = !block.hops.empty();
     piece.offset = end + 1;
   }
-  pieces_.pop_front();
+  piece.open = false;
 }
 
-void MqttTarget::pass_on(const Piece& piece, event::EventId id, Slice payload) {
+void MqttTarget::pass_on(const Piece& piece, event::EventId id, const Slice& payload) {
   if (!tap_ || event::is_replayed_here(piece.block) || !tap_->matches(piece.topic)) return;
   event::Block one = piece.block;
   one.newline_added = one.truncated = one.piece = false;
@@ -316,7 +416,7 @@ void MqttTarget::pass_on(const Piece& piece, event::EventId id, Slice payload) {
   one.id = id;
   one.events = 1;
   if (one.kind == event::BlockKind::lines) one.qos = 1;
-  one.payload = std::move(payload);
+  one.payload = payload;
   passing_.push_back({std::move(one), piece.topic});
 }
 
@@ -356,22 +456,19 @@ void MqttTarget::wait_and(port::Task then) {
 /// Publishes the whole slice at once, so that the broker distributes it in one iteration. If the broker refuses a
 /// message, it also refuses the rest of the slice. So the messages keep their order when they are tried again.
 void MqttTarget::publish_slice() {
-  if (slice_.messages.empty()) return batch_published();
+  if (slice_.size() == 0) return batch_published();
   const Instant now = loop_.now();
   const Duration waited = now - std::exchange(slice_.aged_at, now);
-  for (port::Message& message : slice_.messages)
+  for (port::Message& message : slice_.messages())
     if (message.retain || message.expiry_seconds_plus_one != 0) message.age += waited;
-  sink_.publish_all(slice_.messages,
+  sink_.publish_all(slice_.messages(),
                     guarded(alive_, [this](const std::vector<size_t>& refused) { answered(refused); }));
 }
 
 void MqttTarget::answered(const std::vector<size_t>& refused) {
   if (phase_ == Phase::stopped) return;
   if (refused.empty()) return next_slice();
-  std::vector<port::Message> again;
-  again.reserve(refused.size());
-  for (const size_t i : refused) again.push_back(std::move(slice_.messages[i]));
-  slice_.messages = std::move(again);
+  slice_.keep_only(refused);
   wait_and([this] { publish_slice(); });
 }
 

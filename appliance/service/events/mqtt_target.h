@@ -12,10 +12,10 @@
 #pragma once
 
 #include <algorithm>
-#include <deque>
 #include <functional>
 #include <memory>
 #include <optional>
+#include <span>
 #include <string>
 #include <utility>
 #include <vector>
@@ -75,10 +75,10 @@ class MqttTarget final : public Output {
     std::string ungranted_sender{};
     bool keeps_command = false;
   };
-  /// Is asked once for each block, with the topic that it gets. The default suits a source that has no events of links.
-  std::function<Sender(const event::Block&, std::string_view topic)> sender_of = [](const auto&, auto) {
-    return Sender{};
-  };
+  /// Is asked once for each block, with the topic that it gets. `out` has the default values, which suit a source that
+  /// has no events of links.
+  std::function<void(const event::Block&, std::string_view topic, Sender& out)> sender_of = [](const auto&, auto,
+                                                                                               auto&) {};
   const ElapsedClock* clock = nullptr;  // of the node; null: the age of a message follows from the wall clock
 
   /// The target's part in the comparison of retained values (docs/retained_state.md).
@@ -101,13 +101,14 @@ class MqttTarget final : public Output {
   std::string topic_of(const event::Block& block) const;
 
  private:
-  /// A block of batch_ that is not completely published.
+  /// The block of batch_ that is being published. The next block reuses its memory.
   struct Piece {
     uint64_t first = 0;
     uint64_t last = 0;
     event::Block block;
     std::string topic;
     Sender sender;
+    bool open = false;     // false: it is in a slice, or left out
     size_t offset = 0;     // lines: offset of the next one
     bool offered = false;  // this and the next as in port::Message::Offer
     bool second_hand = false;
@@ -129,14 +130,19 @@ class MqttTarget final : public Output {
   };
 
   void pump();
-  void unpack();
+  bool read_piece();
+  bool unpack(const Slice& encoded);
   void next_slice();
-  void unpack_state(uint64_t first, uint64_t last, event::Block block);
+  bool unpack_state();
+  void ask_sender();
+  void write_topic(const event::Block& block, std::string& out) const;
+  void send_slice();
   void take_wills(const event::Block& block);
   bool needs_mark(const Piece& piece) const;
-  void take_from(Piece& piece);
-  void describe_retained(const Piece& piece, port::Message& message) const;
-  void pass_on(const Piece& piece, event::EventId id, Slice payload);
+  void take_message(Piece& piece);
+  void take_lines(Piece& piece);
+  void describe_retained(const Piece& piece, port::Message& message);
+  void pass_on(const Piece& piece, event::EventId id, const Slice& payload);
   void pass_on_slice();
   void passed_on();
   void wait_and(port::Task then);
@@ -156,11 +162,36 @@ class MqttTarget final : public Output {
   std::optional<envelope::Here> envelope_;
   const port::Peers* cluster_;  // null: the node is in none
   std::optional<port::Batch> batch_;
-  std::deque<Piece> pieces_;  // of batch_, in order, without those in slice_
-  /// The messages that the broker is accepting.
-  struct Sending {
-    std::vector<port::Message> messages;
+  /// The progress within batch_.
+  struct Reading {
+    size_t offset = 0;  // of the next entry in `packed`
+    uint64_t position = 0;
+    enum class Mark : uint8_t { not_needed, due, moved };
+    Mark mark = Mark::not_needed;  // of `published`
+  };
+  Reading reading_;
+  Piece piece_;
+  /// Of the latest retained message, with the fields of its block from which it was made.
+  struct Provenance {
+    event::Block of;
+    std::shared_ptr<const std::string> encoded;
+  };
+  Provenance provenance_;
+  /// The messages that the broker is accepting. Their strings keep their memory for the next slice.
+  class Sending {
+   public:
+    std::span<port::Message> messages() { return {all_.data(), size_}; }
+    size_t size() const { return size_; }
+    /// Returns a further message, with default values.
+    port::Message& add();
+    /// Keeps the messages with these ascending indexes.
+    void keep_only(std::span<const size_t> indexes);
+
     Instant aged_at{};  // the time at which the messages had their `age`
+
+   private:
+    std::vector<port::Message> all_;
+    size_t size_ = 0;
   };
   Sending slice_;
   struct PassedOn {

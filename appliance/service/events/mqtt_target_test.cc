@@ -228,5 +228,30 @@ TEST_F(MqttTargetTest, what_a_peer_made_up_is_rejected) {
   EXPECT_EQ(source.delivered, 1U);
 }
 
+TEST_F(MqttTargetTest, a_message_inherits_nothing_from_the_one_whose_memory_it_reuses) {
+  target.sender_of = [](const event::Block& block, std::string_view, MqttTarget::Sender& out) {
+    if (!block.hops.empty()) out = {7, "a sender with a long name", true};
+  };
+  event::Block full = message("a topic that is rather long", "1", 60);
+  full.retain = true;
+  full.stamp = {3, 4};
+  full.hops = {"site"};
+  full.properties = "\x01\x01";
+  source.add({full});
+  loop.advance(std::chrono::milliseconds(1));
+  ASSERT_EQ(sink.asked.size(), 1U);
+  EXPECT_EQ(sink.asked.front().message.ungranted_sender, "a sender with a long name");
+  EXPECT_TRUE(sink.asked.front().message.provenance);
+  answer(1);
+  source.add({message("t", "2")});
+  loop.advance(std::chrono::milliseconds(1));
+  ASSERT_EQ(sink.asked.size(), 1U);
+  const port::Message& plain = sink.asked.front().message;
+  EXPECT_EQ(plain.topic, "out/t");
+  EXPECT_EQ(plain.properties + plain.ungranted_sender, "");
+  EXPECT_EQ(plain.expiry_seconds_plus_one + plain.gateway + plain.path, 0U);
+  EXPECT_FALSE(plain.retain || plain.stamp || plain.provenance || plain.from_link || plain.keeps_command);
+}
+
 }  // namespace
 }  // namespace ph::relay

@@ -185,18 +185,18 @@ bool CommandSwitch::entered_here(const event::Block& block) const {
          (options_.cluster && std::ranges::count(options_.cluster->nodes(), origin, &port::Peers::Node::id) > 0);
 }
 
-MqttTarget::Sender CommandSwitch::sender_of(const event::Block& block, std::string_view topic) {
-  if (entered_here(block)) return {};
+void CommandSwitch::sender_of(const event::Block& block, std::string_view topic, MqttTarget::Sender& out) {
+  if (entered_here(block)) return;
   const std::shared_ptr<const Peers> peers = peers_.lock();
   const std::string_view certified = peers ? peers->name_of(block.id.origin) : std::string_view();
   const std::string_view name = certified.empty() ? reported_name(block.id.origin) : certified;
-  MqttTarget::Sender out{.gateway = name.empty() ? 0 : fnv1a(name)};
+  out.gateway = name.empty() ? 0 : fnv1a(name);
+  if (name.empty() && unnamed_.first != block.id.origin) unnamed_ = {block.id.origin, block.id.origin.hex()};
   // If a relay is not trusted for a shop, the shop's events have the relay's id here. They must not get its grant.
   const bool granted = !certified.empty() && event::entered_at_origin(block) &&
                        event::fits_origin_mark(block, certified) && peers->may_command(certified, topic);
-  if (!granted) out.ungranted_sender = name.empty() ? block.id.origin.hex() : name.substr(0, link::Ask::kOriginMax);
+  if (!granted) out.ungranted_sender = name.empty() ? unnamed_.second : name.substr(0, link::Ask::kOriginMax);
   out.keeps_command = !granted && block.retain && peers && peers->commands_others(block.node_name, topic);
-  return out;
 }
 
 }  // namespace ph::relay

@@ -155,7 +155,7 @@ class CommandSwitch {
   /// Sets the grants of `send_commands`. Without them, no message from a link becomes a command.
   void use_peers(std::weak_ptr<const Peers> peers) { peers_ = std::move(peers); }
   /// Decides whether an event that is published under `topic` may become a command.
-  MqttTarget::Sender sender_of(const event::Block& block, std::string_view topic);
+  void sender_of(const event::Block& block, std::string_view topic, MqttTarget::Sender& out);
 
  private:
   friend class CommandUplink;
@@ -172,7 +172,8 @@ class CommandSwitch {
   CommandStats stats_;
   std::weak_ptr<const Peers> peers_;
   std::unordered_map<NodeId, std::string> names_;
-  uint64_t listed_changes_ = 0;  // of the registry, when its names were last read
+  std::pair<NodeId, std::string> unnamed_{NodeId(), NodeId().hex()};  // the latest origin without a name, and its text
+  uint64_t listed_changes_ = 0;                                       // of the registry, when its names were last read
   Instant next_listing_ = Instant::min();
 };
 
