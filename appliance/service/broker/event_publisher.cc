@@ -58,14 +58,9 @@ void EventPublisher::publish_all(std::span<const port::Message> messages, std::m
 /// Publishes the events on their worker. `done` runs on the event loop when every session has them.
 void EventPublisher::hand_over(std::vector<PublishedEvent> events, port::Task done) {
   if (events.empty()) return event_loop_->post(std::move(done));  // the worker may be the reason for their refusal
-  const auto all = std::make_shared<PublishCompletion>(
-      [loop = event_loop_, then = std::move(done)]() mutable { loop->post(std::move(then)); });
-  worker_.context().loop.post([&worker = worker_, &links = links_, all, list = std::move(events)]() mutable {
-    for (PublishedEvent& event : list) {
-      all->hold();
-      worker.publish_event(std::move(event), links, [all] { all->release(); });
-    }
-    all->release();
+  worker_.context().loop.post([&worker = worker_, &links = links_, loop = event_loop_, list = std::move(events),
+                               then = std::move(done)]() mutable {
+    worker.publish_events(list, links, [loop, last = std::move(then)]() mutable { loop->post(std::move(last)); });
   });
 }
 
@@ -97,7 +92,7 @@ Result<PublishedEvent> EventPublisher::admit(const port::Message& message) {
                          message.identity,     message.gateway};
   if (const auto before = published_.find(origin.stream); before != published_.end())
     origin.again = origin.position <= before->second;
-  auto m = message_of(message);
+  auto m = messages_.convert(message);
   if (!indexes_.stamps()) {
     m->stamp = {};
     m->path = 0;

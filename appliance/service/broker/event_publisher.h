@@ -9,6 +9,7 @@
 
 #include "port/message_sink.h"
 #include "service/broker/link_messages.h"
+#include "service/broker/sink_messages.h"
 
 namespace ph::broker {
 
@@ -41,6 +42,7 @@ class EventPublisher {
   LinkMessages& links_;
   NodeIndexes& indexes_;
   ClusterState* const cluster_;
+  SinkMessages messages_;
   bool refuses_links_ = false;
   std::set<uint64_t> refused_;                        // streams whose broker.busy is on its way
   std::unordered_map<uint64_t, uint64_t> published_;  // by stream: the last position before the start

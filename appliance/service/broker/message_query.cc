@@ -4,6 +4,7 @@
 
 #include "codec/mqtt/text.h"
 #include "core/session/records.h"
+#include "service/broker/sink_messages.h"
 #include "service/broker/worker.h"
 
 namespace ph::broker {
@@ -103,7 +104,7 @@ void MessageQuery::publish(port::Message message, std::function<void(Result<bool
   Worker& worker = *workers_[std::hash<std::string>{}(message.topic) % workers_.size()];
   if (worker.context().mail.overloaded()) return answer(fail(errors::busy, "worker mailbox over its bound"));
   worker.context().loop.post(
-      [&worker, made = message_of(message), reply = on_loop(*event_loop_, std::move(answer))]() mutable {
+      [&worker, made = SinkMessages().convert(message), reply = on_loop(*event_loop_, std::move(answer))]() mutable {
         worker.publishing().publish(std::move(made), std::move(reply));
       });
 }

@@ -1,5 +1,5 @@
-// PublishCompletion: counts the places where a message of the event plane is not stored yet: workers, sessions and
-// queues of slow clients. Threads: any.
+// PublishCompletion: counts the places where messages of the event plane are not stored yet: workers, sessions and
+// queues of slow clients. Consecutive messages share one. Threads: any.
 #pragma once
 
 #include <atomic>

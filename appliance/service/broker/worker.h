@@ -13,6 +13,7 @@
 
 #include <cstdint>
 #include <memory>
+#include <span>
 #include <vector>
 
 #include "service/broker/backpressure.h"
@@ -68,8 +69,8 @@ class Worker final : public JournalMember, private WorkerMail::Owner {
   void stop();
   /// Changes the options. `at`: reserved addresses of the listeners.
   void set_options(const BrokerOptions& fresh, const std::vector<port::Endpoint>& at);
-  /// Publishes a message of the event plane. `done` runs on any thread when every session has it.
-  void publish_event(PublishedEvent event, LinkMessages& links, port::Task done);
+  /// Publishes messages of the event plane, in order. `done` runs on any thread when every session has them.
+  void publish_events(std::span<const PublishedEvent> events, LinkMessages& links, port::Task done);
   void set_tokens(TokenOptionsPtr tokens) {
     authenticator_.set_tokens(std::move(tokens));
     policy_.review_logins();
@@ -109,6 +110,9 @@ class Worker final : public JournalMember, private WorkerMail::Owner {
   void before_push() override;
   bool lingers() override;
   void on(const DiscardJournal& m);
+  struct EventRun;
+  void publish_event(const PublishedEvent& event, LinkMessages& links, EventRun& run);
+  void await_sessions(EventRun run);
   void schedule_tick();
   void tick();
 
