@@ -46,6 +46,7 @@ export async function emptiesSecondPage(user, view) {
   await seesPage(user, 2);
   await user.act("Remove", user.main.locator("tbody tr:only-child"));
   await user.misses(user.main.locator(".pager"));
+  await rowsOf(user).nth(1).waitFor(); // the pager is also missing while the first page loads
   return rowsOf(user).count();
 }
 
