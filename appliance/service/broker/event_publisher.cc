@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "codec/mqtt/text.h"
+#include "service/broker/event_runs.h"
 #include "service/broker/worker.h"
 
 namespace ph::broker {
@@ -60,7 +61,7 @@ void EventPublisher::hand_over(std::vector<PublishedEvent> events, port::Task do
   if (events.empty()) return event_loop_->post(std::move(done));  // the worker may be the reason for their refusal
   worker_.context().loop.post([&worker = worker_, &links = links_, loop = event_loop_, list = std::move(events),
                                then = std::move(done)]() mutable {
-    worker.publish_events(list, links, [loop, last = std::move(then)]() mutable { loop->post(std::move(last)); });
+    publish_events(worker, list, links, [loop, last = std::move(then)]() mutable { loop->post(std::move(last)); });
   });
 }
 

@@ -23,7 +23,5 @@ class PublishResults {
 
 /// Returns the message as the event plane takes it.
 port::Message event_of(const session::Message& message, Instant now);
-/// Returns a message from outside of the broker, without its position in a stream.
-std::shared_ptr<session::Message> message_of(const port::Message& from);
 
 }  // namespace ph::broker

@@ -13,7 +13,6 @@
 
 #include <cstdint>
 #include <memory>
-#include <span>
 #include <vector>
 
 #include "service/broker/backpressure.h"
@@ -69,8 +68,6 @@ class Worker final : public JournalMember, private WorkerMail::Owner {
   void stop();
   /// Changes the options. `at`: reserved addresses of the listeners.
   void set_options(const BrokerOptions& fresh, const std::vector<port::Endpoint>& at);
-  /// Publishes messages of the event plane, in order. `done` runs on any thread when every session has them.
-  void publish_events(std::span<const PublishedEvent> events, LinkMessages& links, port::Task done);
   void set_tokens(TokenOptionsPtr tokens) {
     authenticator_.set_tokens(std::move(tokens));
     policy_.review_logins();
@@ -91,6 +88,7 @@ class Worker final : public JournalMember, private WorkerMail::Owner {
   Backpressure& backpressure() { return backpressure_; }
   RouteReplica& routes() { return routes_; }
   RetainedMessages& retained() { return retained_; }
+  DurableAcks& acks() { return acks_; }
   EventDelivery& events() { return events_; }
   Router& router() { return router_; }
   ClientAccess& access() { return access_; }
@@ -110,9 +108,6 @@ class Worker final : public JournalMember, private WorkerMail::Owner {
   void before_push() override;
   bool lingers() override;
   void on(const DiscardJournal& m);
-  struct EventRun;
-  void publish_event(const PublishedEvent& event, LinkMessages& links, EventRun& run);
-  void await_sessions(EventRun run);
   void schedule_tick();
   void tick();
 
