@@ -221,9 +221,9 @@ bool SeenEvents::belongs_in_parts(const Page& whole, event::BlockKind kind, link
 }
 
 SeenEvents::Pages::iterator SeenEvents::page(const std::string& name, bool may_be_stored) {
-  if (const auto cached = cache_.find(name); cached != cache_.end()) {
+  if (const auto cached = cache_.pages.find(name); cached != cache_.pages.end()) {
     cached->second.used = loop_.now();
-    if (cached->second.pending == 0) idle_.splice(idle_.end(), idle_, cached->second.place);
+    if (cached->second.pending == 0) cache_.idle.splice(cache_.idle.end(), cache_.idle, cached->second.place);
     return cached;
   }
   const auto it = add_page(name);
@@ -249,34 +249,34 @@ SeenEvents::Pages::iterator SeenEvents::page(const std::string& name, bool may_b
     p.ranges.clear();
   }
   evict();  // before it is idle itself: the caller uses it next
-  idle_.splice(idle_.end(), pinned_, p.place);
+  cache_.idle.splice(cache_.idle.end(), cache_.pinned, p.place);
   return it;
 }
 
-/// Adds an empty page to the cache, with a place in pinned_.
+/// Adds an empty page to the cache, with a place in cache_.pinned.
 SeenEvents::Pages::iterator SeenEvents::add_page(const std::string& name) {
-  if (spare_.pages.empty()) {
-    const auto it = cache_.try_emplace(name).first;
-    it->second.place = pinned_.insert(pinned_.end(), &it->first);
+  if (cache_.spare_pages.empty()) {
+    const auto it = cache_.pages.try_emplace(name).first;
+    it->second.place = cache_.pinned.insert(cache_.pinned.end(), &it->first);
     return it;
   }
-  Pages::node_type node = std::move(spare_.pages.back());
-  spare_.pages.pop_back();
+  Pages::node_type node = std::move(cache_.spare_pages.back());
+  cache_.spare_pages.pop_back();
   node.key() = name;
   PageSamples samples = std::move(node.mapped().samples);
   samples.clear();
   node.mapped() = Page();
   node.mapped().samples = std::move(samples);
-  const auto it = cache_.insert(std::move(node)).position;
-  it->second.place = spare_.places.begin();
-  pinned_.splice(pinned_.end(), spare_.places, it->second.place);
+  const auto it = cache_.pages.insert(std::move(node)).position;
+  it->second.place = cache_.spare_places.begin();
+  cache_.pinned.splice(cache_.pinned.end(), cache_.spare_places, it->second.place);
   *it->second.place = &it->first;
   return it;
 }
 
 /// Adds a mark that is neither durable nor undone; the page stays in memory until unpin() has taken back each one.
 void SeenEvents::pin(Page& page) {
-  if (page.pending++ == 0) pinned_.splice(pinned_.end(), idle_, page.place);
+  if (page.pending++ == 0) cache_.pinned.splice(cache_.pinned.end(), cache_.idle, page.place);
 }
 
 /// Adds a mark, and pins its page. The messages of a frame follow each other, and each marks a page and then a slice.
@@ -294,20 +294,20 @@ void SeenEvents::note(Pages::value_type& entry, link::Range range, Marks& marks)
 }
 
 void SeenEvents::unpin(const std::string& name) {
-  auto it = cache_.find(name);
-  if (--it->second.pending == 0) idle_.splice(idle_.end(), pinned_, it->second.place);
+  auto it = cache_.pages.find(name);
+  if (--it->second.pending == 0) cache_.idle.splice(cache_.idle.end(), cache_.pinned, it->second.place);
 }
 
 void SeenEvents::evict() {
-  while (!idle_.empty()) {
-    auto it = cache_.find(*idle_.front());
-    if (cache_.size() <= kCachedMax && loop_.now() - it->second.used < kCachedFor) return;
-    if (spare_.pages.size() < kSparePagesMax) {
-      spare_.places.splice(spare_.places.end(), idle_, idle_.begin());
-      spare_.pages.push_back(cache_.extract(it));
+  while (!cache_.idle.empty()) {
+    auto it = cache_.pages.find(*cache_.idle.front());
+    if (cache_.pages.size() <= kCachedMax && loop_.now() - it->second.used < kCachedFor) return;
+    if (cache_.spare_pages.size() < kSparePagesMax) {
+      cache_.spare_places.splice(cache_.spare_places.end(), cache_.idle, cache_.idle.begin());
+      cache_.spare_pages.push_back(cache_.pages.extract(it));
     } else {
-      idle_.pop_front();
-      cache_.erase(it);
+      cache_.idle.pop_front();
+      cache_.pages.erase(it);
     }
   }
 }
@@ -484,11 +484,11 @@ void SeenEvents::put(const Marks& marks, port::WriteBatch& to) {
     to.put(std::string(kStateKey), encode_state());
     era_.bytes_stored = era_.bytes;
   }
-  ++puts_;
+  ++cache_.puts;
   std::string value;
   for (const Marks::Mark& m : marks.list_) {
-    Page& p = cache_.at(*m.page);
-    if (std::exchange(p.put_in, puts_) == puts_) continue;
+    Page& p = cache_.pages.at(*m.page);
+    if (std::exchange(p.put_in, cache_.puts) == cache_.puts) continue;
     const bool slice = is_slice(*m.page);
     std::string name = key(slice ? kFirstEra + era_.number : generation_, *m.page);
     if (!std::exchange(p.stored, true) && name.size() == kPageKeySize) ++pages_;
@@ -510,8 +510,8 @@ void SeenEvents::durable(const Marks& marks) {
 
 void SeenEvents::undo(const Marks& marks) {
   for (const Marks::Mark& m : marks.list_) {
-    cache_.at(*m.page).ranges.remove(m.range.first, m.range.last);
-    cache_.at(*m.page).samples.remove(m.range);
+    cache_.pages.at(*m.page).ranges.remove(m.range.first, m.range.last);
+    cache_.pages.at(*m.page).samples.remove(m.range);
     unpin(*m.page);
   }
   evict();
@@ -528,7 +528,7 @@ void SeenEvents::next_generation(bool early) {
   began_ = loop_.wall_now();
   state_due_ = true;
   pages_ = closed_ = 0;
-  for (auto& [name, p] : cache_) p.stored = false;
+  for (auto& [name, p] : cache_.pages) p.stored = false;
   next_era();
 }
 
@@ -536,7 +536,7 @@ void SeenEvents::next_era() {
   ++era_.number;
   era_.bytes = 0;
   state_due_ = true;
-  for (auto& [name, p] : cache_) p.era_bytes = 0;
+  for (auto& [name, p] : cache_.pages) p.era_bytes = 0;
   sweep_timer_->start(kSeenSweepInterval, [this] { sweep(); });
 }
 

@@ -131,7 +131,7 @@ class SeenEvents {
   /// Return the pages of this generation, the cached pages, and how many generations ended because of kPagesMax instead
   /// of their age.
   size_t pages() const { return pages_; }
-  size_t cached() const { return cache_.size(); }
+  size_t cached() const { return cache_.pages.size(); }
   uint64_t ended_early() const { return ended_early_; }
   /// Returns the present minimum time for which identities are kept if it is less than kKeepFor, for an alarm; for
   /// kKeepFor after the last early end.
@@ -147,7 +147,7 @@ class SeenEvents {
     size_t pending = 0;                             // marks that are neither durable nor undone
     bool stored = false;                            // in this generation
     uint64_t put_in = 0;                            // the latest call of put() that has written it
-    std::list<const std::string*>::iterator place;  // in idle_ while pending == 0, otherwise in pinned_
+    std::list<const std::string*>::iterator place;  // in cache_.idle while pending == 0, otherwise in cache_.pinned
   };
   struct Era {
     uint64_t bytes_max = 0;
@@ -199,17 +199,16 @@ class SeenEvents {
   size_t closed_ = 0;  // checkpoints of this generation; they have the limit of the pages
   uint64_t ended_early_ = 0;
   WallTime last_early_{};
-  WallTime before_began_{};               // the previous generation, which is also searched
-  Pages cache_;                           // by name: the key behind the generation
-  std::list<const std::string*> idle_;    // pages without pending marks, least recently used first: these are evicted
-  std::list<const std::string*> pinned_;  // all others
-  /// A new slice begins with every 16th message. It takes over the memory of an evicted one.
-  struct Spare {
-    std::vector<Pages::node_type> pages;
-    std::list<const std::string*> places;  // one for each of the pages
-  };
-  Spare spare_;
-  uint64_t puts_ = 0;
+  WallTime before_began_{};  // the previous generation, which is also searched
+  struct Cache {
+    Pages pages;                           // by name: the key behind the generation
+    std::list<const std::string*> idle;    // pages without pending marks, least recently used first: these are evicted
+    std::list<const std::string*> pinned;  // all others
+    // A new slice begins with every 16th message. It takes over the memory of an evicted one.
+    std::vector<Pages::node_type> spare_pages;
+    std::list<const std::string*> spare_places;  // one for each of them
+    uint64_t puts = 0;                           // calls of put()
+  } cache_;
   std::string swept_;  // sweep() removed everything below this key
   std::unique_ptr<port::Timer> sweep_timer_;
   std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);
