@@ -21,6 +21,8 @@ namespace {
 constexpr size_t kSpareOutputs = 64;    // idle output queues kept for reuse
 constexpr size_t kTasksPerTurn = 4096;  // posted tasks run before sockets get their turn again
 
+constexpr Duration kChainMax = std::chrono::microseconds(200);  // of tasks that tasks post, in a quiet loop
+
 constexpr int kEventsPerTurn = 256;
 constexpr int kTimersPerTurn = 256;
 constexpr size_t kTurnsPerRound = 4;           // of writes; one of fewer sockets takes a turn for each
@@ -65,17 +67,21 @@ LoopState::~LoopState() {
 void LoopState::turn() {
   counters.turns.add();
   turning_ = true;
-  wait_for_events();
+  const bool quiet = wait_for_events();
   if (mail_due_) drain_mailbox();
   run_timers();
+  // One message passes a chain of posted tasks. In a quiet loop, a poll before each of them would find nothing.
+  if (quiet && mail_due_)
+    for (const Instant until = steady_now() + kChainMax; mail_due_ && steady_now() < until;) drain_mailbox();
   run_handshakes();
   write_dirty();
   closed.clear();
   turning_ = now_known_ = false;
 }
 
-/// Passes events of the kernel to their targets, and records pending mail.
-void LoopState::wait_for_events() {
+/// Passes events of the kernel to their targets, and records pending mail. Returns true if the loop had no work, and
+/// has now got at most one event.
+bool LoopState::wait_for_events() {
   const bool busy = mail_due_ || writes_due() || handshakes.ready();
   epoll_event events[kEventsPerTurn];
   const int n = ::epoll_wait(epoll_.get(), events, kEventsPerTurn, busy ? 0 : timers.timeout());
@@ -87,6 +93,7 @@ void LoopState::wait_for_events() {
     now_known_ = false;
     static_cast<EventTarget*>(events[i].data.ptr)->on_event(events[i].events);
   }
+  return !busy && n <= 1;
 }
 
 void LoopState::run_timers() {

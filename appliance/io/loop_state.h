@@ -87,7 +87,7 @@ struct LoopState {
   std::atomic<bool> stopping{false};
 
  private:
-  void wait_for_events();
+  bool wait_for_events();
   void drain_mailbox();
   void run_timers();
   void run_handshakes();
