@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "io/last_entries.h"
+
 namespace ph::io {
 namespace {
 
@@ -25,7 +27,8 @@ port::WriteBatch HeldEntries::add(const port::WriteBatch& batch, bool synced) {
   const bool passes = synced && unsynced_.empty();
   behind_ = true;
   port::WriteBatch out;
-  for (const port::WriteBatch::Entry& entry : batch.entries()) {
+  for (const port::WriteBatch::Entry* last : last_entries(batch)) {
+    const port::WriteBatch::Entry& entry = *last;
     if (has_transient_key(entry) && !unsynced_.contains(entry.key)) {
       const bool held = young_.erase(entry.key) + old_.erase(entry.key) > 0;
       if (entry.value) young_.emplace_hint(young_.end(), entry.key, entry.value);

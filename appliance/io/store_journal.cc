@@ -7,6 +7,7 @@
 #include "base/log.h"
 #include "base/number_text.h"
 #include "base/stored_records.h"
+#include "io/last_entries.h"
 #include "io/level_store.h"
 #include "io/random_seed.h"
 #include "io/spare_space.h"
@@ -268,10 +269,10 @@ Result<std::unique_ptr<port::File>> StoreJournal::reuse_oldest(const std::string
 /// Makes the record in `buffer_`.
 void StoreJournal::encode(uint64_t number, const port::WriteBatch& batch, bool synced) {
   buffer_.assign(kRecordHeadBytes, '\0');
-  for (const auto& entry : batch.entries()) {
-    buffer_.push_back(static_cast<char>(entry.value ? kPut : kDelete));
-    put_sized(buffer_, entry.key);
-    if (entry.value) put_sized(buffer_, *entry.value);
+  for (const port::WriteBatch::Entry* entry : last_entries(batch)) {
+    buffer_.push_back(static_cast<char>(entry->value ? kPut : kDelete));
+    put_sized(buffer_, entry->key);
+    if (entry->value) put_sized(buffer_, *entry->value);
   }
   const bool follows = unsynced_bytes_ > 0;
   if (!follows) chain_.clear();
