@@ -1,8 +1,5 @@
 #include "daemon/daemon.h"
 
-#include <fmt/format.h>
-#include <sys/sysmacros.h>
-
 #include <algorithm>
 #include <cstdlib>
 
@@ -38,17 +35,6 @@ std::string first_bytes(port::Files& files, const std::string& path, size_t size
 /// Returns an id of the present boot: a file that shrank over a reboot lost its end in a power cut.
 std::string boot_id(port::Files& files) {
   return first_bytes(files, "/proc/sys/kernel/random/boot_id", 36);
-}
-
-/// A disk can lose power without its machine. The kernel gives it a new sequence number when it is attached again.
-std::string disk_run(port::Files& files, const std::string& directory) {
-  const auto stat = files.stat(directory).value_or(std::nullopt);
-  if (!stat) return {};
-  const std::string device = fmt::format("/sys/dev/block/{}:{}/", major(stat->device), minor(stat->device));
-  std::string sequence = first_bytes(files, device + "diskseq", 32);
-  if (sequence.empty()) sequence = first_bytes(files, device + "../diskseq", 32);  // of a partition
-  const std::string boot = boot_id(files);
-  return sequence.empty() || boot.empty() ? "" : boot + sequence;
 }
 
 std::optional<WallTime> hardware_time(port::Files& files) {
@@ -161,7 +147,6 @@ Result<> Daemon::open_ports() {
   ports_->machine.memory_bytes = io::memory_size();
   ports_->machine.proxy_variables = io::ignored_proxy_variables();
   ports_->machine.clock_trusted = [this] { return wall_clock_trusted(*files_); };
-  ports_->machine.disk_run = disk_run(*files_, settings_->node.data_dir);
   ports_->read_secret = io::read_secret;
   ports_->make_signatures = [](std::shared_ptr<port::TlsContext> tls) {
     return std::make_unique<io::TlsSignatures>(std::move(tls));

@@ -35,8 +35,6 @@ struct Machine {
   uint64_t memory_bytes = 0;                       // of the machine or control group; 0: unknown
   /// Returns true if a time server or a hardware clock confirms the wall clock now.
   std::function<bool()> clock_trusted = [] { return true; };
-  /// Changes when the disk of the data directory may have lost its unsynced writes; empty: unknown.
-  std::string disk_run{};
   size_t source_files_max = SIZE_MAX;  // lowers the number of files that the agent tracks
   std::string proxy_variables{};       // a note about those that are set in the environment; empty: none
 };

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 
-#include "base/hash.h"
 #include "base/limits.h"
 #include "base/log.h"
 #include "core/settings/inputs.h"
@@ -43,6 +42,12 @@ bool has_strict_target(const settings::Settings& settings, const settings::Route
     return upstream.failover.dedup == settings::Dedup::strict && upstream.addresses.size() > 1 &&
            std::ranges::count(route.to, upstream.name, &settings::Target::name) > 0;
   });
+}
+
+/// Returns true if the target gets events before their write. After a crash their senders repeat them: the next node of
+/// a link recognizes that, and MQTT permits it.
+bool reads_shown(const settings::Settings& settings, const settings::Target& target) {
+  return target.kind == settings::Target::Kind::mqtt || is_link(settings, target.name());
 }
 
 bool is_configured(const settings::Settings& settings, const spool::LogReader& reader) {
@@ -187,7 +192,6 @@ Result<std::unique_ptr<spool::SegmentLog>> RouteQueues::open_log(const std::stri
                                                                  spool::SegmentLogOptions options) {
   options.name = name;
   options.opened_at = ports_.loop.wall_now();
-  options.disk_run = ports_.machine.disk_run.empty() ? 0 : fnv1a(ports_.machine.disk_run);
   options.on_damaged = [&store = ports_.store, name](uint64_t first, uint64_t last) {
     return relay::PendingFarAcks::withhold(store, name, {first, last});
   };
@@ -266,6 +270,10 @@ Result<> RouteQueues::open_route(const settings::Route& route) {
   spool::SegmentLogOptions options{.reserve = &storage_.data_reserve()};
   // A copy must not be ahead of its log. Nor must a strict link, because a power cut would renew its stream.
   options.readable_unsynced = !settings::may_copy_spool(settings_, route) && !has_strict_target(settings_, route);
+  // The readers of files get only synced lines anyway. Servers of other protocols would get each event later.
+  options.write_may_wait = std::ranges::all_of(route.to, [this](const settings::Target& t) {
+    return reads_shown(settings_, t) || t.kind == settings::Target::Kind::files;
+  });
   if (route.spool.size_max) {
     queue.bytes_max = route.spool.size_max->value;
     options.segment_bytes = segment_bytes_for(queue.bytes_max);
@@ -277,6 +285,7 @@ Result<> RouteQueues::open_route(const settings::Route& route) {
   for (const spool::Orphan& orphan : lost) queue.retention->keep(orphan.first, orphan.last);
   for (const auto& t : route.to) {
     spool::LogSourceOptions source{.route = route.name, .target = t.name(), .wants_far = wants_far(route)};
+    source.reads_shown = reads_shown(settings_, t);
     // A target of this node is never away. While its disk is full, it stops intake.
     if (t.kind == settings::Target::Kind::upstream) {
       source.overflow = overflow(route.spool.on_full);

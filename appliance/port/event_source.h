@@ -177,6 +177,9 @@ class EventSource {
   /// Returns the store entries that advanced() would write. Sinks on this node commit them together with the data. The
   /// source has advanced when this returns, so the sink must commit the entries or stop the process.
   virtual WriteBatch advance_entries(StreamId stream, uint64_t settled, uint64_t events) = 0;
+  /// Runs `task` when advance_entries() may pass the positions below `end`: at once, unless the source has returned
+  /// them before their write.
+  virtual void when_written(StreamId /*stream*/, uint64_t /*end*/, Task task) { task(); }
   /// Returns true if the source syncs the store before it deletes the events that advance_entries() has passed.
   virtual bool syncs_before_release() const { return false; }
   /// Reports that all positions below `far` are durable at the end of the path.

@@ -4,8 +4,10 @@ import subprocess
 import sys
 
 from harness import far_update, levels, previous, readers, recorded_pipeline, recorded_site, writers
+from harness.client import Session
 from harness.net import QUICK_AGENT
 from harness.recorded_site import publish, stored_numbers
+from harness.waiting import wait_until
 import pytest
 
 PATHS = [path for path in itertools.product(["old", "new"], repeat=3) if len(set(path)) == 2]
@@ -35,6 +37,34 @@ def test_a_rollback_loses_nothing(net, program, old):
         site.create(old)
         site.fill(program)
         site.check(old)
+
+
+def test_a_rollback_after_a_kill_reuses_no_position_of_the_tail(net, program, old):
+    """The receiver has messages that the edge has not written. If later ones got their positions, it would drop them."""
+    far = net.receiver()
+    edge = net.edge("edge", [far], listener=True, routes=[
+        {"name": "pay", "topics": ["pay"], "to": ["next"]}, {"name": "all", "to": ["next"]}])
+    edge.host, edge.program = "127.0.0.1", old
+    net.start()
+    acknowledged = set()
+    for first in range(0, 500, 100):
+        edge.stop()
+        edge.program = program
+        edge.start()
+        device = Session(edge.mqtt_port, "device", clean=True)
+        for number in range(first, first + 50):  # the first ones make the reservation
+            device.publish("pay", b"%d" % number)
+            if number == first + 9:
+                wait_until(lambda last=number: b"%d" % last in readers.lines_so_far(far.events_dir, "pay"))
+        wait_until(lambda last=number: b"%d" % last in readers.lines_so_far(far.events_dir, "pay"), step=0.002)
+        edge.kill(mid_flight=True)
+        edge.program = old
+        edge.start()
+        publish(edge, "pay", range(first + 50, first + 100))
+        acknowledged |= set(range(first + 50, first + 100))
+        wait_until(lambda: acknowledged <= set(map(int, readers.lines_so_far(far.events_dir, "pay"))))
+    assert stored_numbers(far, "pay", 500) == list(range(500))
+    assert edge.route("pay")["in"] < 500, "no kill has met an unwritten message"
 
 
 def test_the_data_of_both_programs_survive_a_rollback(net, program, old):

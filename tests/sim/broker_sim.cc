@@ -93,12 +93,9 @@ Node& BrokerSim::add_node(const std::string& name, const std::string& config) {
   options.restart_after = [this]() -> std::optional<Duration> {
     return faults_on_ ? world_.between(50ms, 3s) : world_.between(50ms, 500ms);
   };
-  options.on_crash = [this, name](Crash kind) {
+  options.on_crash = [this, name](Crash) {
     ++crashes_;
-    if (name != "b0" || kind != Crash::power_cut) return;
-    for (const auto& p : publishers_)
-      for (const Publication& message : p->history().published)
-        forgettable_ += message.qos == 1 && message.acknowledged == kNever ? message.sent : 0;
+    if (name == "b0") lose_tail();
   };
   auto& node = nodes_[name];
   node = std::make_unique<Node>(world_, fabric_, std::move(options));
@@ -174,7 +171,18 @@ void BrokerSim::fault_of_disk(Node& node) {
     node.hang_disk(time);
   else
     node.fail_disk(kind);
-  world_.after(time, nullptr, [&node] { node.fail_disk(DiskFault::none); });
+  const bool writes_fail = kind == DiskFault::broken || kind == DiskFault::gone;
+  world_.after(time, nullptr, [this, &node, writes_fail] {
+    if (writes_fail && &node == nodes_.at("b0").get()) lose_tail();
+    node.fail_disk(DiskFault::none);
+  });
+}
+
+/// A crash or a failed write of b0 can remove messages that have left it, unless it has acknowledged them.
+void BrokerSim::lose_tail() {
+  for (const auto& p : publishers_)
+    for (const Publication& message : p->history().published)
+      forgettable_ += message.qos == 1 && message.acknowledged == kNever ? message.sent : 0;
 }
 
 void BrokerSim::fault_of_way() {

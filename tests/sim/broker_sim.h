@@ -64,6 +64,7 @@ class BrokerSim {
   void fault_of_node(Node& node);
   void fault_of_disk(Node& node);
   void fault_of_way();
+  void lose_tail();
   void end_faults();
   bool at_rest() const;
   bool everything_arrived() const;
@@ -86,7 +87,7 @@ class BrokerSim {
   bool loading_ = false;
   uint64_t next_token_ = 0;
   uint64_t crashes_ = 0;
-  uint64_t forgettable_ = 0;  // unacknowledged messages with QoS 1 at the power cuts of b0, which may have left it
+  uint64_t forgettable_ = 0;  // of lose_tail()
 };
 
 }  // namespace ph::sim

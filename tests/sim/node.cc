@@ -369,7 +369,6 @@ Result<> Node::open(Running& r) {
   const node::Machine machine{.boot_id = "boot-" + std::to_string(boot_),
                               .segment_bytes = options_.segment_bytes,
                               .clock_trusted = options_.clock_trusted,
-                              .disk_run = "boot-" + std::to_string(boot_),
                               .source_files_max = options_.source_files_max};
   node::BrokerPorts broker;
   broker.version = options_.version;

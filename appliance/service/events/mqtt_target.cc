@@ -169,11 +169,14 @@ void MqttTarget::settle(Progress progress, port::Task then) {
     source_.far_advanced(progress.stream, progress.upto);
     if (phase_ != Phase::stopped) then();
   });
-  port::in_turn(source_, [this, progress, done = std::move(settled)]() mutable {
+  auto commit = [this, progress, done = std::move(settled)]() mutable {
     const auto [stream, upto, events] = progress;
     sink_.settle(stream, upto, source_.advance_entries(stream, upto, events), std::move(done),
                  !source_.syncs_before_release());
-  });
+  };
+  source_.when_written(progress.stream, progress.upto, guarded(alive_, [this, work = std::move(commit)]() mutable {
+                         port::in_turn(source_, std::move(work));
+                       }));
 }
 
 void MqttTarget::settle_published() {
@@ -286,7 +289,7 @@ void MqttTarget::take_wills(const event::Block& block) {
                        .keeps_command = sender.keeps_command});
 }
 
-void MqttTarget::describe_retained(const Piece& piece, port::Message& message) {
+void MqttTarget::describe_retained(Piece& piece, port::Message& message) const {
   const event::Block& block = piece.block;
   message.stamp = block.stamp;
   message.offer = port::offer_of(piece.offered, piece.second_hand);
@@ -296,15 +299,15 @@ void MqttTarget::describe_retained(const Piece& piece, port::Message& message) {
   if (!piece.returned && !block.hops.empty())
     message.path =
         link::RetainedPath::of_route(block.category, template_).with_bucket(link::retained_bucket(block.topic));
-  event::Block& of = provenance_.of;
-  if (!provenance_.encoded || of.id.origin != block.id.origin || of.node_name != block.node_name ||
+  event::Block& of = piece.provenance.of;
+  if (!piece.provenance.encoded || of.id.origin != block.id.origin || of.node_name != block.node_name ||
       of.hops != block.hops) {
     of.id.origin = block.id.origin;
     of.node_name = block.node_name;
     of.hops = block.hops;
-    provenance_.encoded = std::make_shared<const std::string>(event::encode_provenance(of));
+    piece.provenance.encoded = std::make_shared<const std::string>(event::encode_provenance(of));
   }
-  message.provenance = provenance_.encoded;
+  message.provenance = piece.provenance.encoded;
 }
 
 void MqttTarget::next_slice() {
@@ -483,7 +486,9 @@ void MqttTarget::batch_published() {
     if (!committer || !source_.syncs_before_release())
       settle_published();
     else if (!earlier)
-      committer->after_sharers(guarded(alive_, [this] { settle_published(); }));
+      source_.when_written(batch_->stream, batch_->last, guarded(alive_, [this] {
+                             committer->after_sharers(guarded(alive_, [this] { settle_published(); }));
+                           }));
   } else {
     source_.advanced(batch_->stream, batch_->last, batch_->events, 0);
     source_.far_advanced(batch_->stream, batch_->last);

@@ -113,6 +113,11 @@ class MqttTarget final : public Output {
     bool offered = false;  // this and the next as in port::Message::Offer
     bool second_hand = false;
     bool returned = false;  // as in event::OfferedValue
+    /// Of the latest retained message, with the fields of its block from which it was made.
+    struct Provenance {
+      event::Block of;
+      std::shared_ptr<const std::string> encoded;
+    } provenance;
     /// Returns the position of the next line. Lines of a file have separate positions; others share the position of
     /// their block.
     std::pair<uint64_t, uint64_t> place() const {
@@ -141,7 +146,7 @@ class MqttTarget final : public Output {
   bool needs_mark(const Piece& piece) const;
   void take_message(Piece& piece);
   void take_lines(Piece& piece);
-  void describe_retained(const Piece& piece, port::Message& message);
+  void describe_retained(Piece& piece, port::Message& message) const;
   void pass_on(const Piece& piece, event::EventId id, const Slice& payload);
   void pass_on_slice();
   void passed_on();
@@ -171,12 +176,6 @@ class MqttTarget final : public Output {
   };
   Reading reading_;
   Piece piece_;
-  /// Of the latest retained message, with the fields of its block from which it was made.
-  struct Provenance {
-    event::Block of;
-    std::shared_ptr<const std::string> encoded;
-  };
-  Provenance provenance_;
   /// The messages that the broker is accepting. Their strings keep their memory for the next slice.
   class Sending {
    public:

@@ -208,7 +208,7 @@ void Tap::commit(Appended appended, port::Message::Publisher publisher, port::Wr
   // A subscriber here gets a message of a far route only with its acknowledgement.
   commit::Sharing sharing{
       .wait_max = publisher.sync_wait, .batches = appended.far.empty(), .events = appended.messages};
-  if (appended.far.empty() && publisher.written) sharing.written = std::move(publisher.written);
+  if (appended.far.empty() && publisher.written) sharing.readable = std::move(publisher.written);
   auto committed = [this, alive = alive_, waiting, messages = appended.messages, bytes = appended.bytes,
                     copied = appended.copied, far = std::move(appended.far),
                     counted = std::move(counted)](const Result<>& outcome) {

@@ -16,9 +16,13 @@ constexpr Duration kGroupSpacing = std::chrono::milliseconds(1);
 constexpr Duration kLingerMax = std::chrono::milliseconds(10);
 constexpr Duration kBatchSpacing = std::chrono::milliseconds(8);
 constexpr size_t kSharersMax = 1000;  // of one sync; more would save nothing, and only use memory
-constexpr Duration kRideMax = std::chrono::milliseconds(25);
 constexpr size_t kRidersMax = 3;
-constexpr size_t kCrowdedGroup = 128;  // events; their sync costs less than to report them twice
+constexpr size_t kCrowdedRequest = 128;  // events; their sync costs less than to report them twice
+// A failed group loses what it has shown, and its senders repeat that. A disk that fails does so again.
+constexpr Duration kHideAfterFailure = std::chrono::minutes(1);
+// Values of Committer::add()
+constexpr Instant kAtOnce = Instant::min();
+constexpr Instant kSpaced = Instant::max();
 
 }  // namespace
 
@@ -34,6 +38,7 @@ struct Committer::Group {
   bool synced = true;
   bool syncs_earlier = false;  // writes of the store, so it is synced even without entries
   bool has_sharers = false;    // earlier requests wait for a sync
+  Instant since{};             // the first request that has waited for company, or else its begin
 
   bool stores() const { return !entries.empty() || syncs_earlier; }
 
@@ -85,8 +90,8 @@ Committer::Committer(port::Loop& loop, port::DiskQueue& disk, port::KeyedStore& 
       store_(store),
       store_reserve_(store_reserve),
       deferred_(deferred),
-      linger_(loop.make_timer()),
-      retry_(loop.make_timer()) {
+      linger_(loop.make_timer()) {
+  failures_.retry = loop.make_timer();
   next_sync_.timer = loop.make_timer();
   sharers_.timer = loop.make_timer();
 }
@@ -109,43 +114,76 @@ void Committer::forget(Participant& participant) {
 
 void Committer::request(std::vector<Participant*> needs, port::WriteBatch entries,
                         std::move_only_function<void(const Result<>&)> done, Sync sync) {
-  for (Participant* p : needs) touch(*p);
-  add({std::move(needs), std::move(entries), std::move(done), false, sync},
-      sync == Sync::awaited ? Start::at_once : Start::spaced);
+  for (Participant* p : needs) p->hide_pending();
+  add({std::move(needs), std::move(entries), std::move(done), false, sync}, sync == Sync::awaited ? kAtOnce : kSpaced);
+}
+
+/// Returns true if no reader waits for the write.
+bool Committer::show(const std::vector<Participant*>& needs, bool permitted) {
+  const bool shows = permitted && deferred_ && loop_.now() >= failures_.shows_from;
+  bool all = shows;
+  for (Participant* p : needs) {
+    if (shows)
+      all = p->show_pending() && all;
+    else
+      p->hide_pending();
+  }
+  return all;
+}
+
+void Committer::request_shown(std::vector<Participant*> needs, port::WriteBatch entries,
+                              std::move_only_function<void(const Result<>&)> done) {
+  const bool shown = show(needs, true);
+  add({.needs = std::move(needs),
+       .entries = std::move(entries),
+       .done = std::move(done),
+       .sync = Sync::later,
+       .shown = shown},
+      shown ? loop_.now() + kUnwrittenMax : kSpaced);
 }
 
 void Committer::request_shared(std::vector<Participant*> needs, port::WriteBatch entries,
                                std::move_only_function<void(const Result<>&)> done, Sharing sharing) {
-  if (sharing.wait_max <= Duration::zero()) sharers_.hurried_until = loop_.now() + kUnsyncedMax;
-  const Duration wait = std::min(sharing.wait_max, shared_wait());
+  const Instant now = loop_.now();
+  if (sharing.wait_max <= Duration::zero()) sharers_.hurried_until = now + kUnsyncedMax;
+  const Duration wait = std::min(sharing.wait_max, shared_wait(sharing.events));
   if (wait <= Duration::zero()) return request(std::move(needs), std::move(entries), std::move(done));
-  for (Participant* p : needs) touch(*p);
-  sharers_.further_in_requests += sharing.events - 1;
+  const bool shown = show(needs, sharing.shows);
+  Instant start_by = kAtOnce;  // readers wait for the write
+  if (sharing.batches && sharing.wait_max > kBatchSpacing)
+    start_by = std::min(launched_at_ + kBatchSpacing, now + wait);
+  if (shown) start_by = now + std::min(wait, kUnwrittenMax);
   add({.needs = std::move(needs),
        .entries = std::move(entries),
        .done = std::move(done),
-       .shares_until = loop_.now() + wait,
-       .written = std::move(sharing.written),
-       .further_events = sharing.events - 1},
-      sharing.batches && sharing.wait_max > kBatchSpacing ? Start::batched : Start::at_once);
+       .shares_until = now + wait,
+       .readable = std::move(sharing.readable),
+       .events = sharing.events,
+       .shown = shown},
+      start_by);
+  report_shown();
 }
 
 void Committer::request_alone(port::WriteBatch entries, std::move_only_function<void()> done, Sync sync) {
-  // Under a steady load, a cursor joins the group of the next events. Several of them mean a backlog, which they hold
-  // up.
-  const bool rides = sync == Sync::later && loop_.now() < budget_.opens_at() && requests_.size() < kRidersMax;
-  const Start unhurried = rides ? Start::with_next : Start::spaced;
+  // Under a steady load, a cursor joins the group of the next sync. Several of them mean a backlog, which they hold up.
+  const Duration to_sync = std::min(budget_.opens_at() - loop_.now(), kUnwrittenMax);
+  const bool rides = to_sync > Duration::zero() && next_.riders < kRidersMax;
+  Instant start_by = sync == Sync::awaited ? kAtOnce : kSpaced;
+  if (sync == Sync::later && rides) {
+    start_by = loop_.now() + to_sync;
+    ++next_.riders;
+  }
   const bool needs_disk = !entries.empty() || sharers_.alone > 0;
   add({.entries = std::move(entries),
        .done = [done = std::move(done)](const Result<>&) mutable { done(); },
        .alone = true,
        .sync = sync,
        .needs_disk = needs_disk},
-      sync == Sync::awaited ? Start::at_once : unhurried);
+      start_by);
 }
 
 void Committer::request_alone_shared(port::WriteBatch entries, port::Task done) {
-  const Duration wait = shared_wait();
+  const Duration wait = shared_wait(1);
   if (wait <= Duration::zero() || (entries.empty() && sharers_.alone == 0))
     return request_alone(std::move(entries), std::move(done));
   ++sharers_.alone;
@@ -157,13 +195,12 @@ void Committer::request_alone_shared(port::WriteBatch entries, port::Task done) 
            },
        .alone = true,
        .shares_until = loop_.now() + wait},
-      Start::batched);
+      loop_.now() + std::min(wait, kUnwrittenMax));
 }
 
-/// Returns the time until the budget permits the next sync; zero or less: a request need not wait for it.
-Duration Committer::shared_wait() const {
-  const bool crowded = requests_.size() + sharers_.further_in_requests >= kCrowdedGroup ||
-                       sharers_.requests.size() + sharers_.further_events >= kSharersMax;
+/// Returns the time until the budget permits the next sync; zero or less: a request of so many events need not wait.
+Duration Committer::shared_wait(size_t events) const {
+  const bool crowded = events >= kCrowdedRequest || next_.events + sharers_.events >= kSharersMax;
   // A sync counts when it has ended. A request that arrives during it would find the budget open, and cause a second
   // one, so slow flash would get twice the syncs. Hence the running sync counts here already.
   SyncBudget budget = budget_;
@@ -171,13 +208,27 @@ Duration Committer::shared_wait() const {
   return deferred_ && !crowded ? budget.opens_at() - loop_.now() : Duration::zero();
 }
 
-void Committer::add(Request request, Start start) {
-  if (start > start_) {
-    start_ = start;
-    linger_->cancel();
-  }
+/// `start_by`: the latest begin of its group, kAtOnce, or kSpaced for the least distance from the previous one.
+void Committer::add(Request request, Instant start_by) {
+  for (Participant* p : request.needs) touch(*p);
+  if (start_by == kSpaced ? !std::exchange(next_.spaced, true) : start_by < next_.start_by) linger_->cancel();
+  next_.start_by = std::min(next_.start_by, start_by);
+  if (request.shown && !next_.since) next_.since = loop_.now();
+  next_.events += request.events;
+  next_.has_sharers = next_.has_sharers || request.shares_until;
   requests_.push_back(std::move(request));
   schedule();
+}
+
+/// Runs Sharing::readable of the requests that are shown. None overtakes one that waits for its write, because the
+/// broker passes the messages to its subscribers in this order.
+void Committer::report_shown() {
+  while (!busy_ && next_.reported < requests_.size()) {
+    Request& next = requests_[next_.reported];
+    if (!next.shown && !next.needs.empty()) return;
+    ++next_.reported;
+    if (port::Task readable = std::exchange(next.readable, nullptr)) readable();
+  }
 }
 
 void Committer::after_next_sync(port::Task done) {
@@ -186,8 +237,8 @@ void Committer::after_next_sync(port::Task done) {
 }
 
 void Committer::after_sharers(port::Task task) {
-  if (sharers_.requests.empty() || loop_.now() < sharers_.hurried_until) return task();
-  sharers_.requests.push_back({.done = [then = std::move(task)](const Result<>&) mutable { then(); }});
+  if ((sharers_.requests.empty() && !next_.has_sharers) || loop_.now() < sharers_.hurried_until) return task();
+  sharers_.followers.push_back(std::move(task));
 }
 
 void Committer::sync_by(Instant deadline) {
@@ -197,15 +248,15 @@ void Committer::sync_by(Instant deadline) {
 }
 
 void Committer::hurry() {
-  if (!next_sync_.owed) return;
+  if (!next_sync_.owed && !next_.has_sharers) return;
   next_sync_.due = true;
-  start_ = Start::at_once;
+  next_.start_by = kAtOnce;
   linger_->cancel();
   schedule();
 }
 
 void Committer::when_synced(port::Task done) {
-  if (trouble_ || (!next_sync_.owed && !next_sync_.skipped)) return done();
+  if (failures_.trouble || (!next_sync_.owed && !next_sync_.skipped)) return done();
   request({}, {}, [done = std::move(done)](const Result<>&) mutable { done(); });
 }
 
@@ -217,10 +268,9 @@ void Committer::schedule() {
     if (!*alive) return;
     scheduled_ = false;
     if (busy_) return;
-    Instant start = linger_until_;
-    if (start_ == Start::batched) start = std::min(launched_at_ + kBatchSpacing, budget_.opens_at());
-    if (start_ == Start::with_next) start = launched_at_ + kRideMax;
-    if (start_ == Start::at_once || !deferred_ || loop_.now() >= start) return launch();
+    const bool spaced = next_.spaced || requests_.empty();
+    const Instant start = std::min(next_.start_by, spaced ? linger_until_ : Instant::max());
+    if (!deferred_ || loop_.now() >= start) return launch();
     linger_->start(start - loop_.now(), [this] { launch(); });
   });
 }
@@ -228,7 +278,7 @@ void Committer::schedule() {
 std::shared_ptr<Committer::Group> Committer::gather() {
   auto group = std::make_shared<Group>();
   group->requests.swap(requests_);
-  sharers_.further_in_requests = 0;
+  group->since = std::exchange(next_, {}).since.value_or(loop_.now());
   group->participants.swap(dirty_);
   for (Participant* p : group->participants) {
     p->begin(group->entries);
@@ -267,7 +317,7 @@ void Committer::note_written(const Group& group) {
   if (deferred_) deferred_->group_ended();
   next_sync_.skipped = false;
   if (!group.stores()) return;
-  if (!group.synced) return sync_by(launched_at_ + kUnsyncedMax);
+  if (!group.synced) return sync_by(group.since + kUnsyncedMax);
   next_sync_.previous = now;
   budget_.count_sync(launched_at_);
 }
@@ -280,7 +330,7 @@ void Committer::report(Group& group) {
   if (group.synced && group.has_sharers) {
     PH_ASSERT(group.flushed && group.stores() && group.stored, "no acknowledgement precedes its sync");
     sharers_.timer->cancel();
-    sharers_.further_events = 0;
+    sharers_.events = 0;
     for (Request& r : std::exchange(sharers_.requests, {})) r.done({});
   }
   for (Request& r : group.requests) {
@@ -289,6 +339,8 @@ void Committer::report(Group& group) {
     else
       r.done(r.alone ? Result<>() : group.outcome);
   }
+  if (sharers_.requests.empty())
+    for (port::Task& task : std::exchange(sharers_.followers, {})) task();
 }
 
 /// Lets a request that is written wait for the next sync.
@@ -298,16 +350,15 @@ void Committer::hold(Request request) {
     sharers_.deadline = *request.shares_until;
     sharers_.timer->start(std::max(sharers_.deadline - loop_.now(), Duration::zero()), [this] { hurry(); });
   }
-  port::Task written = std::move(request.written);
+  port::Task readable = std::move(request.readable);
   request.entries = {};
-  sharers_.further_events += request.further_events;
+  sharers_.events += request.events;
   sharers_.requests.push_back(std::move(request));
-  if (written) written();
+  if (readable) readable();
 }
 
 void Committer::launch() {
   linger_->cancel();
-  start_ = Start::without_request;
   if (dirty_.empty() && requests_.empty() && !next_sync_.due) return;
   busy_ = true;
   launched_at_ = loop_.now();
@@ -326,10 +377,10 @@ void Committer::launch() {
 
 void Committer::complete(std::shared_ptr<Group> group) {
   if (group->flushed && !group->stored) {
-    ++store_failures_;
-    trouble_ = group->stored.error();
+    ++failures_.of_store;
+    failures_.trouble = group->stored.error();
     log_error("store_write_failed", {{"error", group->stored.error().to_string()}});
-    retry_->start(kStoreRetry, [this, group] {
+    failures_.retry->start(kStoreRetry, [this, group] {
       disk_.run([group, &store = store_] { group->store_entries(store); },
                 [this, alive = alive_, group] {
                   if (*alive) complete(group);
@@ -340,20 +391,22 @@ void Committer::complete(std::shared_ptr<Group> group) {
   busy_ = false;
   durations_.add(loop_.now() - launched_at_);
   note_written(*group);
-  trouble_.reset();
+  failures_.trouble.reset();
   std::shared_ptr<Group> behind;
   if (!group->outcome) {
-    trouble_ = group->outcome.error();
+    failures_.trouble = group->outcome.error();
     log_error("group_commit_failed", {{"error", group->outcome.error().to_string()}});
+    failures_.shows_from = loop_.now() + kHideAfterFailure;
     behind = gather();
     behind->outcome = group->outcome;
     // Independent requests do not fail with the group; they are part of the next one.
     std::vector<Request> failing;
-    for (Request& r : behind->requests) (r.alone ? requests_ : failing).push_back(std::move(r));
+    for (Request& r : behind->requests) r.alone ? add(std::move(r), kSpaced) : failing.push_back(std::move(r));
     behind->requests = std::move(failing);
   }
   report(*group);
   if (behind) report(*behind);
+  report_shown();
   if (!dirty_.empty() || !requests_.empty() || next_sync_.due) schedule();
 }
 

@@ -1,7 +1,7 @@
 // Committer: the group commit of the event plane. All data that must be on disk before an acknowledgement goes through
 // it: many batches, few syncs.
 //
-// A group has the requests that arrived while the previous group was written. It runs in three steps:
+// A group has the requests that arrived since the previous one began. It runs in three steps:
 //   on the loop        each dirty participant passes on its pending writes (begin) and adds its store entries
 //   on the disk thread each participant writes and syncs its files (flush); then one synced store batch commits the
 //                      entries of all participants and requests
@@ -47,8 +47,9 @@ enum class Sync : uint8_t {
 struct Sharing {
   Duration wait_max = Duration::max();  // the sender's own limit, besides that of the budget
   bool batches = false;                 // the write may wait for company, too, for some milliseconds
+  bool shows = true;                    // readers may see the writes before they are written
   size_t events = 1;                    // that wait with this request
-  port::Task written{};                 // runs if the group is written, and `done` has to wait for a later sync
+  port::Task readable{};                // runs if readers can see the writes, and `done` has to wait for a later sync
 };
 
 /// Bytes that a flush() will add to a file system.
@@ -75,6 +76,11 @@ class Participant {
   /// Loop: the group is durable, or has failed and must be reverted. If another participant failed, flush() may not
   /// have been called.
   virtual void finished(const Result<>& outcome) = 0;
+  /// Loop: lets readers see the pending writes before they are written. Returns true if nobody then waits for the
+  /// write. Each request calls either this or hide_pending().
+  virtual bool show_pending() { return false; }
+  /// Loop: no reader may see the pending writes before finished(), nor later ones.
+  virtual void hide_pending() {}
 
   /// Loop: returns true while a group is written or will be written with this participant. Do not destroy the
   /// participant until then, unless the loop has ended.
@@ -94,6 +100,7 @@ class Committer {
  public:
   static constexpr Duration kStoreRetry = std::chrono::seconds(1);
   static constexpr Duration kUnsyncedMax = std::chrono::seconds(1);
+  static constexpr Duration kUnwrittenMax = std::chrono::milliseconds(100);
   /// `store_reserve` belongs to the file system of the store; entries that are written together with growth count for
   /// it. Unless `deferred` is enabled, each request counts as Sync::awaited.
   Committer(port::Loop& loop, port::DiskQueue& disk, port::KeyedStore& store, DiskReserve* store_reserve = nullptr,
@@ -108,9 +115,13 @@ class Committer {
   void request(std::vector<Participant*> needs, port::WriteBatch entries,
                std::move_only_function<void(const Result<>&)> done, Sync sync = Sync::awaited);
   /// Does the same as request() with Sync::awaited. But while the disk is synced more often than the budget permits,
-  /// the group is only written, and `done` waits for the next sync.
+  /// the writes are shown to their readers, or else written, and `done` waits for the next sync.
   void request_shared(std::vector<Participant*> needs, port::WriteBatch entries,
                       std::move_only_function<void(const Result<>&)> done, Sharing sharing);
+  /// Does the same as request() with Sync::later. If the writes can be shown to their readers, they wait kUnwrittenMax
+  /// for company.
+  void request_shown(std::vector<Participant*> needs, port::WriteBatch entries,
+                     std::move_only_function<void(const Result<>&)> done);
   /// Sets the budget: one sync in this time, which is also the longest wait for it. Zero, the default: nothing waits.
   void set_sync_interval(Duration interval) { budget_.set_interval(interval); }
   /// Requests a commit of `entries` that depend on no file and no other entry. They are written even if the rest of
@@ -134,11 +145,11 @@ class Committer {
   /// Returns true while a group is written, or waits for further requests or for a shared sync.
   bool busy() const { return busy_ || linger_->pending() || !sharers_.requests.empty(); }
   uint64_t groups() const { return groups_; }
-  uint64_t store_failures() const { return store_failures_; }
+  uint64_t store_failures() const { return failures_.of_store; }
   /// Returns how long groups took, from their begin until they were durable or failed.
   const DurationHistogram& durations() const { return durations_; }
   /// Returns the reason why the last group failed, or still waits for its store write; nullopt after a success.
-  const std::optional<Error>& trouble() const { return trouble_; }
+  const std::optional<Error>& trouble() const { return failures_.trouble; }
 
  private:
   struct Request {
@@ -148,15 +159,16 @@ class Committer {
     bool alone = false;
     Sync sync = Sync::awaited;
     std::optional<Instant> shares_until{};  // set by request_shared(), unless the sync is free
-    port::Task written{};
-    size_t further_events = 0;  // of Sharing::events, beyond the first
-    bool needs_disk = true;     // false: it is alone and empty, and no earlier one waits for a shared sync
+    port::Task readable{};
+    size_t events = 1;       // Sharing::events
+    bool shown = false;      // readers do not wait for its write
+    bool needs_disk = true;  // false: it is alone and empty, and no earlier one waits for a shared sync
   };
-  /// When the next group begins. The highest value of its requests applies.
-  enum class Start : uint8_t { without_request, with_next, batched, spaced, at_once };
   struct Group;
-  Duration shared_wait() const;
-  void add(Request request, Start start);
+  Duration shared_wait(size_t events) const;
+  bool show(const std::vector<Participant*>& needs, bool permitted);
+  void add(Request request, Instant start_by);
+  void report_shown();
   void schedule();
   void choose_sync(Group& group);
   void sync_by(Instant deadline);
@@ -177,8 +189,17 @@ class Committer {
   std::vector<Request> requests_;
   bool busy_ = false;
   bool scheduled_ = false;
-  Start start_ = Start::without_request;
-  Instant linger_until_{};  // Start::spaced
+  /// The group that gathers requests_.
+  struct NextGroup {
+    Instant start_by = Instant::max();  // the earliest wish of a request
+    bool spaced = false;                // one wishes `linger_until_`
+    std::optional<Instant> since;       // the first request that is shown
+    size_t events = 0;
+    size_t riders = 0;    // requests of request_alone() that wait for it
+    size_t reported = 0;  // leading requests that report_shown() has passed
+    bool has_sharers = false;
+  } next_;
+  Instant linger_until_{};
   std::unique_ptr<port::Timer> linger_;
   /// The sync that unsynced writes wait for.
   struct NextSync {
@@ -192,20 +213,23 @@ class Committer {
   /// The requests of request_shared() that are written, and wait for that sync.
   struct Sharers {
     std::vector<Request> requests;
-    size_t alone = 0;           // those of request_alone_shared() that are unanswered, whether they are written or not
-    size_t further_events = 0;  // of `requests`
-    size_t further_in_requests = 0;  // of requests_
+    std::vector<port::Task> followers;  // of after_sharers()
+    size_t alone = 0;   // those of request_alone_shared() that are unanswered, whether they are written or not
+    size_t events = 0;  // of `requests`
     Instant deadline{};
     Instant hurried_until{};  // for after_sharers()
     std::unique_ptr<port::Timer> timer;
   } sharers_;
   SyncBudget budget_;
   uint64_t groups_ = 0;
-  uint64_t store_failures_ = 0;
   Instant launched_at_{};
   DurationHistogram durations_;
-  std::optional<Error> trouble_;
-  std::unique_ptr<port::Timer> retry_;
+  struct Failures {
+    std::optional<Error> trouble;
+    uint64_t of_store = 0;
+    Instant shows_from{};  // until then, no write is shown
+    std::unique_ptr<port::Timer> retry;
+  } failures_;
   std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);  // posted tasks may run after the destructor
 };
 

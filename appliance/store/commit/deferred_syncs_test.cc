@@ -118,7 +118,7 @@ struct SharedSyncs : Deferring {
     log.pending += name;
     port::WriteBatch entries;
     entries.put(name, "");
-    sharing.written = [this, name] { written += name; };
+    sharing.readable = [this, name] { written += name; };
     committer.request_shared(
         {&log}, std::move(entries),
         [this, name, before = store.syncs](const Result<>& outcome) {

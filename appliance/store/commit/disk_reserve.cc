@@ -100,6 +100,7 @@ bool DiskReserve::room() {
   if (looked_ && shortage_ && now - *looked_ < kLookEvery) return false;
   looked_ = now;
   auto space = space_without_spare_copies();
+  ample_ = !space || (space->available >= 2 * reserve_of(*space) && space->inodes_available >= 2 * inodes_kept(*space));
   if (!space) return !shortage_;
   const uint64_t reserve = reserve_of(*space);
   // Another program may have taken the space since the spare copies were last limited.

@@ -71,6 +71,8 @@ class DiskReserve {
   uint64_t resumes_at(const port::DiskSpace& space) const;
   /// Loop. Returns true if events can be accepted. The result may be kLookEvery old.
   bool room();
+  /// Loop. Returns true if room() has last found twice the reserve free, so that no group will be refused soon.
+  bool ample() const { return ample_; }
   /// Loop. Returns the reason for the last false result of room(); nullopt if there is space.
   const std::optional<std::string>& shortage() const { return shortage_; }
   /// Returns the number of groups refused since the start.
@@ -90,6 +92,7 @@ class DiskReserve {
   std::atomic<uint64_t> spare_copy_bytes_ = 0;
   std::atomic<uint64_t> spare_copy_files_ = 0;
   std::optional<Instant> looked_;
+  bool ample_ = false;
   std::optional<std::string> shortage_;
 };
 

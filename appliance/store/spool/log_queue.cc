@@ -80,9 +80,10 @@ void LogQueue::rewind(uint64_t from) {
   reader_.reset();
 }
 
-const Record* LogQueue::peek(uint64_t position) const {
-  const Record* r = reader_.peek(position, position == handed_out_ ? std::optional(handed_events_) : std::nullopt);
-  if (r && position == entry_.settled && !r->damaged) settled_byte_ = r->end_byte - r->bytes;
+const Record* LogQueue::peek(uint64_t position, SegmentLog::Reach reach) const {
+  const Record* r =
+      reader_.peek(position, position == handed_out_ ? std::optional(handed_events_) : std::nullopt, reach);
+  if (r && position == entry_.settled && !r->damaged && !r->unwritten) settled_byte_ = r->end_byte - r->bytes;
   return r;
 }
 
@@ -127,7 +128,8 @@ LogQueue::Pulled LogQueue::next_in_order(StreamId stream, size_t bytes_max, bool
                    {r->last, r->events_after, r->events(), end_byte, r->accepted_at, Disposition::late}, packed);
       continue;
     }
-    const Record* record = peek(handed_out_);
+    const Record* record =
+        peek(handed_out_, options_.reads_shown ? SegmentLog::Reach::shown : SegmentLog::Reach::written);
     if (!record && pass_unreadable()) {
       out.write = Write::later;
       continue;
@@ -157,11 +159,32 @@ void LogQueue::hand_out(const Record& r, std::string& packed, uint64_t& events) 
   handed_out_ = r.sequence + 1;
   handed_events_ = r.events_before + r.events;
   const uint32_t chain = options_.chains() ? chain_after(out_.empty() ? entry_.chain : out_.back().chain, r) : 0;
-  out_.push_back({handed_out_, handed_events_, r.events, r.end_byte, r.accepted_at, disposition_of(r), 0, 0, chain});
+  out_.push_back({handed_out_, handed_events_, r.events, r.unwritten ? log_.end_byte() : r.end_byte, r.accepted_at,
+                  disposition_of(r), 0, 0, chain, r.unwritten});
   if (options_.book && disposition_of(r) == Disposition::released) options_.book->source.exact = false;
   if (r.events > 0) return;
   if (const auto header = event::decode_header(r.block.view()); header && !header->category.empty())
     out_.back().marker = fnv1a(header->category);
+}
+
+void LogQueue::follow_log(StreamId stream) {
+  const LogTail& tail = log_.tail();
+  const uint64_t end = log_.durable_end();
+  auto out = std::ranges::partition_point(out_, [](const Out& o) { return !o.unwritten; });
+  for (; out != out_.end() && out->last <= end; ++out) {
+    const std::optional<Record> record = tail.record_at(out->last - 1, end);
+    PH_ASSERT(record, "the tail keeps a run until the log's watchers have seen it");
+    out->end_byte = record->end_byte;
+    out->unwritten = false;
+  }
+  if (out == out_.end() || out->last > tail.decided_end()) return;
+  // The target keeps its positions, so that it need not take anything back. The cursor passes them with the filler.
+  const uint32_t chain = out == out_.begin() ? entry_.chain : std::prev(out)->chain;
+  for (; out != out_.end(); ++out)
+    *out = {out->last, log_.durable_events(), 0, log_.end_byte(), out->accepted_at, Disposition::deliver, 0, 0, chain};
+  handed_events_ = log_.durable_events();
+  reader_.reset();
+  counts_.rewind(stream, end);
 }
 
 /// Hands out a gap block for the positions up to `out.last`.
@@ -204,6 +227,7 @@ bool LogQueue::pass_unreadable() {
 // --- moving on
 
 void LogQueue::advance(uint64_t settled) {
+  PH_ASSERT(settled <= log_.durable_end(), "no cursor is stored beyond the written end");
   while (!out_.empty() && out_.front().last <= settled) {
     const Out& o = out_.front();
     entry_.settled = o.last;

@@ -39,6 +39,7 @@ struct LogSourceOptions {
   uint64_t bytes_max = 0;          // without events in flight; only with an overflow that drops
   std::optional<Duration> keep;    // events that waited longer, while the node ran, are dropped
   bool link = false;               // the target compares OpenStream::assigned with a receiver before it calls next()
+  bool reads_shown = false;        // it gets the records that the tail shows; ParkingSource delays its reports of them
   bool several_receivers = false;  // the link has more than one address
   /// Returns the first position from `from` on whose far acknowledgement a producer or sender waits for. The log keeps
   /// settled records from there on, because a receiver may lose them. Null: it keeps none.
@@ -87,6 +88,9 @@ class LogQueue {
   /// Returns the next events; those in order are part of `stream`. `local`: a sink of this node commits the entry
   /// together with the events.
   Pulled next(StreamId stream, size_t bytes_max, bool local);
+  /// Call it when the log has written or lost records. Those that were handed out to `stream` before, and are lost, no
+  /// longer count as events.
+  void follow_log(StreamId stream);
   /// next() begins at `from` again, but not before the settled position.
   void rewind(uint64_t from = 0);
   /// Moves the cursor, and counts what it passes.
@@ -146,13 +150,14 @@ class LogQueue {
     uint64_t rejected = 0;  // events, if the others are delivered
     uint64_t marker = 0;    // of a record without events: the hash of its category
     uint32_t chain = 0;     // up to `last`
+    bool unwritten = false;
   };
   Result<> begin_at_oldest();
   Pulled next_in_order(StreamId stream, size_t bytes_max, bool local);
   void hand_out(const Record& record, std::string& packed, uint64_t& events);
   void hand_out_gap(std::string_view reason, const Out& out, std::string& packed);
   bool pass_unreadable();
-  const Record* peek(uint64_t position) const;
+  const Record* peek(uint64_t position, SegmentLog::Reach reach = SegmentLog::Reach::written) const;
   uint64_t behind_gaps(uint64_t position) const;
   void count_passed(Disposition disposition, uint64_t events);
 

@@ -113,7 +113,11 @@ Result<> LogSource::load() {
   PH_TRY(unconfirmed_.load(options_.link ? stream_.receivers() : std::set<std::string>(), log_.durable_end(), batch));
   PH_TRY(store_.write(batch, false));
   PH_TRY(letters_.load(queue_.settled()));
-  watch_ = log_.watch([this] { apply_limits(); });
+  watch_ = log_.watch([this] {
+    queue_.follow_log(stream_.id());
+    apply_limits();
+  });
+  if (options_.reads_shown) tail_watch_ = log_.tail().watch([this] { signals_.wake_if_waiting(); });
   writer_.persisted(true, queue_.entry());
   for (const port::OpenStream& s : open_streams())
     if (!options_.wants_far && s.far < s.settled) far_advanced(s.stream, s.settled);
@@ -128,7 +132,7 @@ std::vector<port::OpenStream> LogSource::open_streams() {
   open.settled = queue_.settled();
   open.far = stream_.far();
   // A receiver is on disk before it gets the first record.
-  open.assigned = stream_.receivers().empty() ? open.settled : log_.durable_end();
+  open.assigned = stream_.receivers().empty() ? open.settled : log_.tail().shown_end();
   open.assigned_at = unconfirmed_.ends();
   open.receivers.assign(stream_.receivers().begin(), stream_.receivers().end());
   std::vector<port::OpenStream> all{open};
@@ -163,6 +167,7 @@ void LogSource::apply_limits() {
 
 /// Returns false for a stream that was renewed.
 bool LogSource::move(StreamId stream, uint64_t settled) {
+  settled = std::min(settled, log_.durable_end());  // the rest is lost
   if (queue_.late().has(stream)) {
     queue_.advance_late(stream, settled);
   } else if (stream == stream_.id()) {
@@ -195,6 +200,7 @@ port::WriteBatch LogSource::advance_entries(StreamId stream, uint64_t settled, u
 }
 
 void LogSource::far_advanced(StreamId stream, uint64_t far) {
+  far = std::min(far, log_.durable_end());
   queue_.late().far_advanced(stream, far);
   stream_.far_advanced(stream, far);
   retention_.far_reported(options_.target, this->far());
@@ -207,7 +213,8 @@ void LogSource::far_ahead(StreamId stream, uint64_t first, uint64_t last) {
   for (const LateRange& r : queue_.late().ranges())
     if (r.far < r.last && r.stream != stream) late.add(r.far, r.last);
   if (!has(stream)) return;
-  for (const link::Range& r : late.missing(first, last)) retention_.far_ahead(options_.target, r.first, r.last);
+  for (const link::Range& r : late.missing(first, std::min(last, log_.durable_end())))
+    retention_.far_ahead(options_.target, r.first, r.last);
 }
 
 /// A machine resumes from a snapshot of its memory, takes events, and loses power. Its receiver has other events at
@@ -216,7 +223,8 @@ void LogSource::far_ahead(StreamId stream, uint64_t first, uint64_t last) {
 port::Content LogSource::compare(StreamId stream, uint64_t end, uint32_t fingerprint) {
   if (stream != stream_.id()) return port::Content::unknown;
   in_doubt_ = 0;
-  if (end <= queue_.settled()) return port::Content::unknown;
+  const bool only_shown = end > log_.durable_end() && end <= queue_.handed_out();
+  if (end <= queue_.settled() || only_shown) return port::Content::unknown;
   const CursorEntry cursor = queue_.entry();
   const bool chained = options_.chains() && cursor.drops.empty() && cursor.late.empty();
   const port::Content content = compare_record(
@@ -247,7 +255,8 @@ void LogSource::rejected(StreamId stream, uint64_t first, uint64_t last, Slice b
   const auto decoded = event::decode(block);
   const uint64_t events = decoded && !decoded->gap ? decoded->events : UINT64_MAX;
   const auto all = set_stream_outcome(stream_, queue_, stream, first, last, {Disposition::rejected, events});
-  if (!all || (decoded && decoded->gap)) return;  // a gap is counted as dropped already
+  const bool lost = decoded && decoded->events > 0 && all == 0;  // its publisher was refused
+  if (!all || lost || (decoded && decoded->gap)) return;         // a gap is counted as dropped already
   port::DeadLetter letter{
       loop_.wall_now(), options_.route, options_.target, decoded ? decoded->category : std::string(),
       reason,           stream,         first,           last,

@@ -122,6 +122,7 @@ class LogSource final : public port::EventSource {
   StreamIdentity stream_;
   CursorWriter writer_;
   std::shared_ptr<void> watch_;
+  std::shared_ptr<void> tail_watch_;
 
   UnconfirmedEnds unconfirmed_;
   bool renewing_ = false;  // the new stream id is not durable yet

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <iterator>
 #include <map>
+#include <utility>
 
 namespace ph::spool {
 namespace {
@@ -25,12 +26,10 @@ ParkingSource::ParkingSource(LogSourceOptions options, ParkingContext context)
 Result<std::unique_ptr<ParkingSource>> ParkingSource::open(LogSourceOptions options, ParkingContext context) {
   std::unique_ptr<ParkingSource> source(new ParkingSource(std::move(options), std::move(context)));
   PH_TRY(source->queues_.load());
+  source->watch_ = source->queues_.context().log.watch([&delayed = source->delayed_] {
+    for (port::Task& task : std::exchange(delayed, {})) task();
+  });
   return source;
-}
-
-LogSource& ParkingSource::of(StreamId stream) {
-  const auto* const queue = queues_.of_stream(stream);
-  return queue && queue->source ? *queue->source : main();
 }
 
 std::vector<port::OpenStream> ParkingSource::open_streams() {
@@ -75,32 +74,63 @@ void ParkingSource::answered(const std::string& receiver) {
     if (queue.source) queue.source->answered(receiver);
 }
 
+void ParkingSource::when_written(StreamId stream, uint64_t end, port::Task task) {
+  const bool waits = !delayed_.empty() || end > queues_.context().log.tail().decided_end();
+  if (!waits || queues_.of_stream(stream)) return task();
+  delayed_.emplace_back(
+      [this, stream, end, then = std::move(task)]() mutable { when_written(stream, end, std::move(then)); });
+}
+
+void ParkingSource::persist_now(port::Task durable) {
+  when_written(main().stream_id(), 0,
+               [this, done = std::move(durable)]() mutable { queues_.persist(std::move(done), false); });
+}
+
+void ParkingSource::stop(port::Task done) {
+  when_written(main().stream_id(), 0,
+               [this, then = std::move(done)]() mutable { queues_.persist(std::move(then), true); });
+}
+
+void ParkingSource::rejected(StreamId stream, uint64_t first, uint64_t last, Slice block, const std::string& reason) {
+  when_written(stream, last, [=, this] { source_of(queues_, stream).rejected(stream, first, last, block, reason); });
+}
+
+void ParkingSource::expired(StreamId stream, uint64_t first, uint64_t last) {
+  when_written(stream, last, [=, this] { source_of(queues_, stream).expired(stream, first, last); });
+}
+
+void ParkingSource::far_ahead(StreamId stream, uint64_t first, uint64_t last) {
+  when_written(stream, last, [=, this] { queues_.far_ahead_main(stream, first, last); });
+}
+
 void ParkingSource::advanced(StreamId stream, uint64_t settled, uint64_t events, uint64_t duplicates) {
-  if (duplicates > 0 && of(stream).has(stream)) queues_.count_duplicates(duplicates);
-  const auto* const queue = queues_.of_stream(stream);
-  if (!queue) {
-    queues_.advance_main(stream, settled, 0);
-    return order.advanced(main());
-  }
-  of(stream).advanced(stream, settled, events, 0);
-  order.advanced(main());
-  const Instant now = queues_.context().loop.now();
-  if (queue->empty()) {
-    catching_up_->start(kCatchUpFor, [this] { queues_.wake_output(); });
-    persist_now([this] {
-      catching_up_->cancel();
-      queues_.wake_output();
-    });
-  } else if (events > 0 && queue->pending_bytes > 0 && queue->counters().queued_bytes < kCatchUpBytes &&
-             now >= next_catch_up_) {
-    next_catch_up_ = now + kCatchUpEvery;
-    catching_up_->start(kCatchUpFor, [this] { queues_.wake_output(); });
-  }
+  when_written(stream, settled, [=, this] {
+    if (duplicates > 0 && source_of(queues_, stream).has(stream)) queues_.count_duplicates(duplicates);
+    const auto* const queue = queues_.of_stream(stream);
+    if (!queue) {
+      queues_.advance_main(stream, settled, 0);
+      return order.advanced(main());
+    }
+    source_of(queues_, stream).advanced(stream, settled, events, 0);
+    order.advanced(main());
+    const Instant now = queues_.context().loop.now();
+    if (queue->empty()) {
+      catching_up_->start(kCatchUpFor, [this] { queues_.wake_output(); });
+      persist_now([this] {
+        catching_up_->cancel();
+        queues_.wake_output();
+      });
+    } else if (events > 0 && queue->pending_bytes > 0 && queue->counters().queued_bytes < kCatchUpBytes &&
+               now >= next_catch_up_) {
+      next_catch_up_ = now + kCatchUpEvery;
+      catching_up_->start(kCatchUpFor, [this] { queues_.wake_output(); });
+    }
+  });
 }
 
 void ParkingSource::far_advanced(StreamId stream, uint64_t far) {
   auto* const queue = queues_.of_stream(stream);
-  if (!queue || !queue->source) return queues_.advance_main(stream, 0, far);
+  if (!queue || !queue->source) return when_written(stream, far, [=, this] { queues_.advance_main(stream, 0, far); });
   queue->source->far_advanced(stream, far);
   queues_.release_holds(*queue);
 }

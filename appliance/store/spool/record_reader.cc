@@ -11,12 +11,12 @@ constexpr Duration kUnreadableMax = std::chrono::minutes(10);  // then later seg
 
 }  // namespace
 
-const Record* RecordReader::peek(uint64_t position, std::optional<uint64_t> events_before) {
-  if (peeked_ && peeked_->first == position) return &*peeked_;
+const Record* RecordReader::peek(uint64_t position, std::optional<uint64_t> events_before, SegmentLog::Reach reach) {
+  if (peeked_ && peeked_->first == position && !peeked_->unwritten) return &*peeked_;
   if (unreadable_since_ && timer_->pending()) return nullptr;
   if (!cursor_ || cursor_->position() != position) cursor_ = log_.read_from(position, events_before);
   peeked_.reset();
-  auto record = cursor_->next();
+  auto record = cursor_->next(reach);
   if (!record) {
     if (!unreadable_since_) pause_ = kReadAgainMin / 2;
     unreadable_since_ = unreadable_since_.value_or(loop_.now());

@@ -19,9 +19,9 @@ class RecordReader {
   RecordReader(SegmentLog& log, port::Loop& loop, std::function<void()> again)
       : log_(log), loop_(loop), again_(std::move(again)), timer_(loop.make_timer()) {}
 
-  /// Returns the record at `position`, until the next call; null at the durable end, or if it cannot be read now.
+  /// Returns the record at `position`, until the next call; null at the end, or if it cannot be read now.
   /// `events_before`: events that precede the position, if they are known.
-  const Record* peek(uint64_t position, std::optional<uint64_t> events_before);
+  const Record* peek(uint64_t position, std::optional<uint64_t> events_before, SegmentLog::Reach reach);
   /// Releases the memory of the last record.
   void release() { peeked_.reset(); }
   void reset();

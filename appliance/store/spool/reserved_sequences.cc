@@ -8,18 +8,10 @@
 namespace ph::spool {
 
 ReservedSequences::ReservedSequences(const SegmentLogOptions& options)
-    : key_(store_prefix(options.name) + "reserved"),
-      disk_run_(options.disk_run),
-      permitted_(options.readable_unsynced) {}
+    : key_(store_prefix(options.name) + "reserved"), permitted_(options.readable_unsynced) {}
 
-/// A machine resumes from a snapshot of its memory, takes an event, and crashes. Its receiver has another event at that
-/// position, and more behind it. A filler would explain those as lost in a power cut, and the new event would count as
-/// received. But a crash alone loses no record, so no filler is needed, and the link notices the difference.
-uint64_t ReservedSequences::maybe_lost_until(ByteView entry) const {
-  constexpr size_t kNumber = sizeof(uint64_t);
-  if (entry.size() < kNumber) return 0;
-  const bool same_run = disk_run_ != 0 && entry.size() == 2 * kNumber && load_key(entry.data() + kNumber) == disk_run_;
-  return same_run ? 0 : load_key(entry.data());
+uint64_t ReservedSequences::end_of(ByteView entry) {
+  return entry.size() < sizeof(uint64_t) ? 0 : load_key(entry.data());
 }
 
 bool ReservedSequences::covers(uint64_t end, port::WriteBatch& entries) {
@@ -28,14 +20,14 @@ bool ReservedSequences::covers(uint64_t end, port::WriteBatch& entries) {
   end_ = end + kAhead;
   std::string value;
   put_key(value, end + kAhead);
-  put_key(value, disk_run_);
   entries.put(key_, std::move(value));
   return false;
 }
 
-/// Covers nothing, but release() still removes the entry of an earlier group.
-void ReservedSequences::group_failed() {
-  if (end_ > 0) end_ = 1;
+/// After a failure it covers nothing, but release() still removes the entry of an earlier group.
+void ReservedSequences::group_ended(bool written) {
+  if (!written && end_ > 0) end_ = 1;
+  synced_end_ = end_;
 }
 
 void ReservedSequences::release(port::WriteBatch& entries) {

@@ -1,10 +1,9 @@
-// ReservedSequences: the sequences that targets may read before their records are synced. A power cut can remove such
-// a record after a receiver has got it, and the receiver would drop the next event with its sequence. So the end of
-// these sequences is durable first, and a start after a power cut skips to it with a filler: a gap record without
+// ReservedSequences: the sequences that targets may read before their records are synced. A crash or a power cut can
+// remove such a record after a receiver has got it, and the receiver would drop the next event with its sequence. So
+// the end of these sequences is durable first, and the next start skips to it with a filler: a gap record without
 // events. Owned by a segment log.
 //
-// Store entry s/<log name>/reserved: the end and SegmentLogOptions::disk_run, each as a u64 key. An orderly stop
-// removes it.
+// Store entry s/<log name>/reserved: the end as a u64 key; further bytes are ignored. An orderly stop removes it.
 #pragma once
 
 #include <atomic>
@@ -22,22 +21,24 @@ class ReservedSequences {
   explicit ReservedSequences(const SegmentLogOptions& options);
   const std::string& key() const { return key_; }
 
-  /// Returns the end of the sequences that a power cut may have removed, given the entry of the last run.
-  uint64_t maybe_lost_until(ByteView entry) const;
+  /// Returns the end of the sequences that the last run has reserved in `entry`.
+  static uint64_t end_of(ByteView entry);
 
   /// Disk thread: returns true if the sequences below `end` are reserved. Otherwise adds a reservation to `entries`,
   /// which must be synced before the next call.
   bool covers(uint64_t end, port::WriteBatch& entries);
-  /// Loop: a group has failed, so its reservation may be missing from the store.
-  void group_failed();
+  /// Loop: after a failure, the group's reservation may be missing from the store.
+  void group_ended(bool written);
+  /// Loop: returns the end of the sequences whose reservation is durable.
+  uint64_t synced_end() const { return permitted_ ? synced_end_ : 0; }
   /// Loop: reserves no more. `entries` must be synced after the group that is being written.
   void release(port::WriteBatch& entries);
 
  private:
   const std::string key_;
-  const uint64_t disk_run_;
   std::atomic<bool> permitted_;
   std::atomic<uint64_t> end_ = 0;
+  uint64_t synced_end_ = 0;
 };
 
 /// Returns the block of a filler for the positions [first, last).

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cstring>
+#include <memory_resource>
 #include <unordered_map>
 
 #include "base/coding.h"
@@ -33,12 +34,12 @@ uint32_t end_crc(ByteView magic, ByteView sizes, RecordSeed seed, uint64_t offse
   return crc32c(sizes, crc32c(magic, seed_crc(seed, offset)));
 }
 
-std::string encode_common(const BatchHead& h) {
+std::string encode_common(const BatchHead& h, const auto& strings) {
   std::string out;
   for (uint64_t n : {h.first, uint64_t{h.skipped}, uint64_t{h.records}, h.events_before, h.events,
-                     zigzag(to_unix_ms(h.accepted_at)), h.position, uint64_t{h.strings.size()}})
+                     zigzag(to_unix_ms(h.accepted_at)), h.position, uint64_t{strings.size()}})
     put_varint(out, n);
-  for (const std::string& s : h.strings) put_sized(out, s);
+  for (const ByteView s : strings) put_sized(out, s);
   return out;
 }
 
@@ -123,14 +124,15 @@ class Strings {
     return use;
   }
   /// Numbers a frequent string.
-  static void intern(Use& use, std::vector<std::string>& strings) {
+  static void intern(Use& use, std::vector<ByteView>& strings) {
     if (use.count < kInternAt || use.text.empty() || use.number != 0) return;
     strings.emplace_back(use.text);
     use.number = strings.size();
   }
 
  private:
-  std::unordered_map<ByteView, Use> of_;
+  std::pmr::monotonic_buffer_resource memory_{16 << 10};
+  std::pmr::unordered_map<ByteView, Use> of_{&memory_};
 };
 
 struct Prepared {
@@ -144,8 +146,8 @@ void put_string(std::string& out, uint64_t number, ByteView s) {
   if (number == 0) put_sized(out, s);
 }
 
-/// Returns the part of a record before the payload.
-std::string encode_meta(const BatchInput& r, const Prepared& p, const BatchHead& h, uint64_t number) {
+/// Sets `out` to the part of a record before the payload.
+void encode_meta(const BatchInput& r, const Prepared& p, const BatchHead& h, uint64_t number, std::string& out) {
   uint8_t flags = 0;
   const int64_t accepted = to_unix_ms(r.accepted_at);
   if (accepted != to_unix_ms(h.accepted_at)) flags |= Flag::accepted_follows;
@@ -156,10 +158,10 @@ std::string encode_meta(const BatchInput& r, const Prepared& p, const BatchHead&
     if (p.parts->span != 1 || p.parts->events != 1) flags |= Flag::counts_follow;
     if (p.parts->accepted_ms != static_cast<uint64_t>(accepted)) flags |= Flag::time_follows;
   }
-  std::string out(1, static_cast<char>(flags));
+  out.assign(1, static_cast<char>(flags));
   if (flags & Flag::accepted_follows) put_varint(out, zigzag(accepted - to_unix_ms(h.accepted_at)));
   if (flags & Flag::events_follow) put_varint(out, r.events);
-  if (!p.parts) return out;
+  if (!p.parts) return;
   put_string(out, p.head->number, p.parts->head);
   put_string(out, p.tail->number, p.parts->tail);
   if (flags & Flag::position_follows)
@@ -169,7 +171,6 @@ std::string encode_meta(const BatchInput& r, const Prepared& p, const BatchHead&
     put_varint(out, p.parts->events);
   }
   if (flags & Flag::time_follows) put_varint(out, p.parts->accepted_ms);
-  return out;
 }
 
 std::optional<ByteView> take_string(Reader& in, const BatchHead& h) {
@@ -200,7 +201,8 @@ bool decode_parts(Reader& in, uint8_t flags, const BatchHead& h, uint32_t number
 
 }  // namespace
 
-void encode_batch(std::span<const BatchInput> records, const BatchStart& start, RecordSeed seed, std::string& out) {
+void encode_batch(std::span<const BatchInput> records, const BatchStart& start, RecordSeed seed, std::string& out,
+                  std::vector<uint64_t>& ends) {
   PH_ASSERT(!records.empty(), "a batch has records");
   BatchHead h;
   h.offset = start.offset;
@@ -219,19 +221,21 @@ void encode_batch(std::span<const BatchInput> records, const BatchStart& start, 
     prepared[i].tail = strings.count(parts->tail, i > 0 ? prepared[i - 1].tail : nullptr);
     if (h.position == 0) h.position = parts->first - i;
   }
+  std::vector<ByteView> interned;
   for (Prepared& p : prepared) {
     if (!p.parts) continue;
-    Strings::intern(*p.head, h.strings);
-    Strings::intern(*p.tail, h.strings);
+    Strings::intern(*p.head, interned);
+    Strings::intern(*p.tail, interned);
   }
-  const std::string common = encode_common(h);
+  const std::string common = encode_common(h, interned);
   h.head_bytes = static_cast<uint32_t>(kBatchEndSize + common.size());
   const size_t begin = out.size();
   out.append(h.head_bytes, '\0');
   const uint32_t crc_seed = batch_seed(seed, h.offset, h.first);
   std::vector<IndexEntry> index(records.size());
+  std::string meta;
   for (size_t i = 0; i < records.size(); ++i) {
-    const std::string meta = encode_meta(records[i], prepared[i], h, i);
+    encode_meta(records[i], prepared[i], h, i, meta);
     ByteView payload = prepared[i].parts ? prepared[i].parts->payload : records[i].block;
     const size_t at = out.size();
     put_fixed<uint32_t>(out, 0);
@@ -241,6 +245,7 @@ void encode_batch(std::span<const BatchInput> records, const BatchStart& start, 
     const uint32_t crc = record_crc(ByteView(out).substr(at + 4), crc_seed, h.offset + at - begin);
     std::memcpy(out.data() + at, &crc, sizeof crc);
     index[i] = {static_cast<uint32_t>(out.size() - at), false, records[i].events};
+    ends.push_back(h.offset + out.size() - begin);
   }
   std::string foot = common;
   put_index(foot, index);
@@ -248,16 +253,17 @@ void encode_batch(std::span<const BatchInput> records, const BatchStart& start, 
   h.foot_bytes = static_cast<uint32_t>(kBatchEndSize + foot.size());
   h.bytes = static_cast<uint32_t>(out.size() - begin + h.foot_bytes);
   PH_ASSERT(h.bytes <= kBatchMax, "a batch is bounded");
+  ends.back() = h.end();
   out += encode_end(kBatchFootMagic, foot, h.head_bytes, h.bytes, seed, h.foot_at());
   out.replace(begin, h.head_bytes, encode_end(kBatchHeadMagic, common, h.foot_bytes, h.bytes, seed, h.offset));
 }
 
 std::string encode_batch_head(const BatchHead& h, RecordSeed seed) {
-  return encode_end(kBatchHeadMagic, encode_common(h), h.foot_bytes, h.bytes, seed, h.offset);
+  return encode_end(kBatchHeadMagic, encode_common(h, h.strings), h.foot_bytes, h.bytes, seed, h.offset);
 }
 
 std::string encode_batch_foot(const BatchHead& h, std::span<const IndexEntry> index, RecordSeed seed) {
-  std::string rest = encode_common(h);
+  std::string rest = encode_common(h, h.strings);
   put_index(rest, index);
   PH_ASSERT(kBatchEndSize + rest.size() <= h.foot_bytes, "a repaired index is not longer");
   rest.resize(h.foot_bytes - kBatchEndSize, '\0');

@@ -82,7 +82,9 @@ constexpr uint64_t batch_room(uint64_t block_bytes) {
 inline constexpr uint64_t kBatchRoom = 128;  // size of the batch itself
 
 /// Appends a batch. Requires at least one record, and no more than kBatchTarget bytes of blocks if there are several.
-void encode_batch(std::span<const BatchInput> records, const BatchStart& start, RecordSeed seed, std::string& out);
+/// Adds the offset behind each record to `ends`; the last one is the end of the batch.
+void encode_batch(std::span<const BatchInput> records, const BatchStart& start, RecordSeed seed, std::string& out,
+                  std::vector<uint64_t>& ends);
 
 /// Description of a batch in its head and foot.
 struct BatchHead {

@@ -59,7 +59,9 @@ void add_batch(Stored& to, const std::vector<std::string>& blocks) {
     to.blocks.push_back(block);
     to.events.push_back(events);
   }
-  encode_batch(inputs, {to.bytes.size(), first, 0, before}, kSeed, to.bytes);
+  std::vector<uint64_t> ends;
+  encode_batch(inputs, {to.bytes.size(), first, 0, before}, kSeed, to.bytes, ends);
+  EXPECT_EQ(ends.back(), to.bytes.size());
 }
 
 /// Two batches: topics that many share, that few share, blocks of lines, and bytes that are no block.

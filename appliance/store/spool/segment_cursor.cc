@@ -12,7 +12,8 @@ SegmentLog::Place LogCursor::end() const {
   return end_ ? *end_ : SegmentLog::Place{log_.durable_end(), log_.durable_events()};
 }
 
-Result<std::optional<Record>> LogCursor::next() {
+Result<std::optional<Record>> LogCursor::next(SegmentLog::Reach reach) {
+  if (!held_ && !end_ && log_.tail_.has(position_)) return read_tail(reach);
   if (!held_) {
     auto read = read_next();
     if (!read || !*read || !(*read)->damaged || (*read)->released || !log_.options_.on_damaged) return read;
@@ -22,6 +23,21 @@ Result<std::optional<Record>> LogCursor::next() {
   return std::exchange(held_, std::nullopt);
 }
 
+std::optional<Record> LogCursor::read_tail(SegmentLog::Reach reach) {
+  const uint64_t until = reach == SegmentLog::Reach::shown ? log_.tail_.shown_end() : log_.durable_end();
+  std::optional<Record> record = log_.tail_.record_at(position_, until);
+  if (!record) return record;
+  // If the cursor falls behind the tail, it looks for its place in the files as a new one does.
+  segment_ = 0;
+  reader_.reset();
+  file_.reset();
+  events_given_ = true;
+  position_ = record->sequence + 1;
+  events_ = record->events_before + record->events;
+  last_accepted_ = record->accepted_at;
+  return record;
+}
+
 Result<std::optional<Record>> LogCursor::read_next() {
   while (position_ < end().sequence) {
     PH_ASSIGN(bool open, ensure_open());
@@ -29,8 +45,8 @@ Result<std::optional<Record>> LogCursor::read_next() {
       if (!damage_) damage_ = Damaged{segment_, 0, 0, "segment file missing"};
       return gap(end().sequence, end().events_before, last_accepted_, 0);
     }
-    auto segment = log_.segments().find(segment_);
-    if (segment != log_.segments().end()) reader_->set_limit(segment->second.bytes);
+    auto segment = log_.segments_.find(segment_);
+    if (segment != log_.segments_.end()) reader_->set_limit(segment->second.bytes);
     auto item = reader_->next(position_);
     if (!item) {
       unreadable_ = segment_;
@@ -47,9 +63,9 @@ Result<std::optional<Record>> LogCursor::read_next() {
 std::optional<SegmentLog::Place> LogCursor::pass_unreadable() {
   if (held_) return std::nullopt;
   PH_ASSERT(unreadable_ != 0, "only what could not be read is passed");
-  auto& segments = log_.segments();
+  auto& segments = log_.segments_;
   for (auto later = segments.upper_bound(unreadable_); later != segments.end(); ++later) {
-    auto opened = open_segment(log_.files(), log_.path(later->first));
+    auto opened = open_segment(log_.files_, log_.path(later->first));
     // Without a whole header the number of events before it is not known.
     if (!opened || !opened->header.header) continue;
     file_.reset();
@@ -96,7 +112,7 @@ std::optional<Record> LogCursor::take(const SegmentReader::Item& item) {
   const bool inside = item.what == What::damaged_record && h.covers_from() < position_;
   if (h.kind == RecordKind::block && !inside) events_ = h.events_before;
   last_accepted_ = h.accepted_at;
-  if (auto s = log_.segments().find(segment_); s != log_.segments().end())
+  if (auto s = log_.segments_.find(segment_); s != log_.segments_.end())
     s->second.mark({item.entry.sequence, item.entry.offset, item.entry.events_before});
   if (item.what == What::damaged_record) {
     damage_ = Damaged{segment_, item.offset, item.bytes, "checksum"};
@@ -161,8 +177,8 @@ void LogCursor::let_go(uint64_t segment, uint64_t end) {
 
 /// Moves to the next segment; false if there is none.
 bool LogCursor::leave_segment(std::string reason) {
-  auto following = log_.segments().upper_bound(segment_);
-  if (following == log_.segments().end() || following->first >= end().sequence) {
+  auto following = log_.segments_.upper_bound(segment_);
+  if (following == log_.segments_.end() || following->first >= end().sequence) {
     if (!damage_) damage_ = Damaged{segment_, reader_ ? reader_->offset() : 0, 0, std::move(reason)};
     return false;
   }
@@ -174,7 +190,7 @@ bool LogCursor::leave_segment(std::string reason) {
 /// False when no segment is left to look at.
 Result<bool> LogCursor::ensure_open() {
   while (!file_) {
-    auto& segments = log_.segments();
+    auto& segments = log_.segments_;
     auto segment = segments.upper_bound(segment_ != 0 ? segment_ : position_);
     if (segment_ == 0 && segment != segments.begin()) --segment;
     if (segment == segments.end() || segment->first >= end().sequence) return false;
@@ -194,9 +210,9 @@ Result<bool> LogCursor::ensure_open() {
 
 Result<> LogCursor::open_at(LogImpl::Segments::iterator segment) {
   uint64_t first = segment->first;
-  PH_ASSIGN(auto opened, open_segment(log_.files(), log_.path(first)));
+  PH_ASSIGN(auto opened, open_segment(log_.files_, log_.path(first)));
   auto following = std::next(segment);
-  bound_ = following == log_.segments().end() ? UINT64_MAX : log_.begins(following);
+  bound_ = following == log_.segments_.end() ? UINT64_MAX : log_.begins(following);
   RecordSeed seed{log_.epoch(), first};
   if (opened.header.header) {
     const SegmentHeader& h = *opened.header.header;

@@ -15,12 +15,7 @@ namespace {
 constexpr size_t kWriteSize = 4 << 20;       // bytes gathered for one write
 constexpr size_t kDamageKeysMax = 10'000;    // damaged places remembered one by one; more are only counted
 constexpr uint64_t kDrainedBytes = 1 << 20;  // an active segment longer than this goes as soon as all of it is released
-
-uint64_t bytes_of(const auto& records) {
-  uint64_t bytes = 0;
-  for (const auto& p : records) bytes += p.block.size();
-  return bytes;
-}
+constexpr uint64_t kUnwrittenBytesMax = 256 << 10;  // more are written without waiting for a sync
 
 std::unexpected<Error> directory_gone(const SegmentLogOptions& options) {
   return fail(port::file_errors::failed,
@@ -65,7 +60,7 @@ LogImpl::LogImpl(SegmentLogOptions options, port::Files& files, port::KeyedStore
       files_(files),
       store_(store),
       end_(recovered.end),
-      next_(recovered.end.next),
+      tail_(end_.end, end_.events, end_.next),
       floor_(std::min(recovered.floor, recovered.end.end)),
       released_(std::move(recovered.released)),
       quarantined_{recovered.quarantined, recovered.looked_after},
@@ -86,23 +81,38 @@ uint64_t LogImpl::append(Slice block, uint64_t events, WallTime accepted_at) {
   if (options_.record_per_line && events > 1)
     if (const auto lines = event::decode(block); lines && !lines->atomic()) {
       for (const event::Block& line : event::cut_into_lines(*lines)) append(Slice(event::encode(line)), 1, accepted_at);
-      return next_ - 1;
+      return tail_.next() - 1;
     }
+  // The filler tells a link that its receiver may have other events at the lost positions. It cannot follow a record
+  // that was appended during the failure; the link then renews its stream.
+  if (std::exchange(owes_filler_, false) && tail_.pending_bytes() == 0)
+    tail_.append(filler_block(end_.epoch, end_.end, tail_.next() + 1), 0, accepted_at);
   if (options_.on_append) options_.on_append(block.view());
-  pending_bytes_ += block.size();
-  pending_.push_back({next_, events, accepted_at, std::move(block)});
-  return next_++;
+  return tail_.append(std::move(block), events, accepted_at);
+}
+
+/// Near the reserve of the disk, a group may be refused. Its records must not have been shown then.
+bool LogImpl::show_pending() {
+  if (options_.reserve && !options_.reserve->ample()) return false;
+  tail_.show(reserved_.synced_end());
+  return options_.write_may_wait && tail_.next() <= reserved_.synced_end() &&
+         tail_.pending_bytes() < kUnwrittenBytesMax;
+}
+
+/// The sequences of lost records stay reserved until a later record is written, so that no run uses them again.
+void LogImpl::release_sequences(port::WriteBatch& entries) {
+  if (tail_.decided_end() == end_.end) reserved_.release(entries);
 }
 
 Result<> LogImpl::skip_reserved() {
   PH_ASSIGN(const auto stored, store_.get(reserved_.key()));
   if (!stored) return {};
-  const uint64_t reserved = reserved_.maybe_lost_until(*stored);
+  const uint64_t reserved = ReservedSequences::end_of(*stored);
   port::WriteBatch entries;
   entries.remove(reserved_.key());
   if (reserved <= end_.end) return store_.write(entries, true);
-  next_ = std::max(next_, reserved);
-  append(filler_block(end_.epoch, end_.end, next_ + 1), 0, options_.opened_at);
+  tail_.skip_to(reserved);
+  append(filler_block(end_.epoch, end_.end, tail_.next() + 1), 0, options_.opened_at);
   begin(entries);
   PH_TRY(flush());
   add_flushed(entries);
@@ -117,24 +127,25 @@ void LogImpl::begin(port::WriteBatch& entries) {
   if (group_) {
     PH_ASSERT(!doomed_, "at most one group fails together with the one before it");
     doomed_ = true;
-    pending_bytes_ -= bytes_of(pending_);
-    pending_.clear();
-    return;
+    return tail_.drop_open();
   }
   group_ = std::make_unique<Group>();
   Group& group = *group_;
-  group.records = std::exchange(pending_, {});
+  tail_.begin_write();
   group.end = end_;
-  group.end.next = next_;
+  group.end.next = tail_.next();
   group.active = active_;
   group.segment_bytes =
       std::min(options_.segment_bytes, options_.segment_limit ? options_.segment_limit() : UINT64_MAX);
-  if (!group.records.empty()) group.leftovers = leftovers_.stage(options_.name, entries);
+  if (!tail_.writing().rows.empty()) group.leftovers = leftovers_.stage(options_.name, entries);
 }
 
+/// Shown records can no longer be refused. There was ample room for them a moment ago, so they may use the reserve.
 commit::Growth LogImpl::growth() const {
+  const LogTail::Run& run = tail_.writing();
   uint64_t bytes = 0;
-  for (const Pending& p : group_->records) bytes += batch_room(p.block.size());
+  for (uint64_t sequence = std::max(run.first, tail_.shown_end()); sequence < run.end(); ++sequence)
+    bytes += batch_room(run.rows[sequence - run.first].block.size());
   if (bytes > 0) bytes += kBatchRoom + (active_ ? 0 : kRecordsOffset);
   return {options_.reserve, bytes};
 }
@@ -142,9 +153,10 @@ commit::Growth LogImpl::growth() const {
 // --- on the disk thread
 
 /// The segment that the next batch goes to. Those before it are finished.
-Result<LogImpl::Part*> LogImpl::part_for(Group& group, const Pending& record) {
+Result<LogImpl::Part*> LogImpl::part_for(Group& group, size_t row) {
+  const LogTail::Run& run = tail_.writing();
   auto fits = [&](uint64_t end) {
-    return end + kBatchRoom + batch_room(record.block.size()) <= group.segment_bytes || end <= kRecordsOffset;
+    return end + kBatchRoom + batch_room(run.rows[row].block.size()) <= group.segment_bytes || end <= kRecordsOffset;
   };
   if (!group.parts.empty() && fits(group.parts.back().end)) return &group.parts.back();
   if (!group.parts.empty()) PH_TRY(finish(group.parts.back()));
@@ -164,38 +176,42 @@ Result<LogImpl::Part*> LogImpl::part_for(Group& group, const Pending& record) {
     part.file = group.active;
     return &part;
   }
-  part.segment = record.sequence;
+  part.segment = run.first + row;
   part.is_new = true;
   part.begins = group.end.end;
   part.offset = part.end = kRecordsOffset;
-  part.buffer = encode(SegmentHeader{group.end.epoch, record.sequence, group.end.end, group.end.events,
-                                     group.records.front().accepted_at});
+  part.buffer = encode(
+      SegmentHeader{group.end.epoch, part.segment, group.end.end, group.end.events, run.rows.front().accepted_at});
   PH_ASSIGN(part.file, files_.open(path(part.segment), port::OpenMode::write_new));
   return &part;
 }
 
 /// One batch of the group's records from `from` on: as many as it and the segment take. Gives their number.
 size_t LogImpl::encode_into(Part& part, Group& group, size_t from) {
+  const LogTail::Run& run = tail_.writing();
   std::vector<BatchInput> batch;
+  batch.reserve(std::min(run.rows.size() - from, kBatchTarget / batch_room(0)));
   uint64_t bytes = kBatchRoom;
-  for (size_t i = from; i < group.records.size(); ++i) {
-    const Pending& p = group.records[i];
+  for (size_t i = from; i < run.rows.size(); ++i) {
+    const LogTail::Row& p = run.rows[i];
     bytes += batch_room(p.block.size());
     if (i > from && (bytes > kBatchTarget || part.end + bytes > group.segment_bytes)) break;
     batch.push_back({p.events, p.accepted_at, p.block.view()});
   }
-  const Pending& first = group.records[from];
+  const uint64_t first = run.first + from;
   if (part.marks.empty() || part.end >= part.marks.back().offset + SegmentReader::kReadSize)
-    part.marks.push_back({first.sequence, part.end, group.end.events});
-  const auto skipped = static_cast<uint32_t>(std::min<uint64_t>(first.sequence - group.end.end, UINT32_MAX));
+    part.marks.push_back({first, part.end, group.end.events});
+  const auto skipped = static_cast<uint32_t>(std::min<uint64_t>(first - group.end.end, UINT32_MAX));
   const size_t before = part.buffer.size();
-  encode_batch(batch, {part.end, first.sequence, skipped, group.end.events}, {group.end.epoch, part.segment},
-               part.buffer);
+  if (before == 0) part.buffer.reserve(bytes);
+  part.record_ends.reserve(run.rows.size());
+  encode_batch(batch, {part.end, first, skipped, group.end.events}, {group.end.epoch, part.segment}, part.buffer,
+               part.record_ends);
   part.end += part.buffer.size() - before;
   for (const BatchInput& b : batch) group.end.events += b.events;
   group.end.segment = part.segment;
   group.end.offset = part.end;
-  group.end.end = first.sequence + batch.size();
+  group.end.end = first + batch.size();
   return batch.size();
 }
 
@@ -219,8 +235,8 @@ Result<> LogImpl::finish(Part& part) {
 }
 
 Result<> LogImpl::write_group(Group& group) {
-  for (size_t at = 0; at < group.records.size();) {
-    PH_ASSIGN(Part* const part, part_for(group, group.records[at]));
+  for (size_t at = 0; at < tail_.writing().rows.size();) {
+    PH_ASSIGN(Part* const part, part_for(group, at));
     at += encode_into(*part, group, at);
     if (part->buffer.size() >= kWriteSize) PH_TRY(part->write_out());
   }
@@ -232,36 +248,33 @@ Result<> LogImpl::flush() {
   group.touched = true;
   group.cleaned = clean_leftovers(files_, options_.directory, group.leftovers).has_value();
   auto written = write_group(group);
-  if (!written) undo_parts(group.parts);
+  if (written) return {};
+  // No entry of the group reaches the store, so its bytes can go at once; on a full disk they must. That it may fail
+  // does not matter: they are leftovers.
+  for (Part& part : group.parts)
+    if (part.file)
+      log_failed_cleanup(part.is_new ? files_.unlink(path(part.segment)) : part.file->truncate(part.offset));
   return written;
 }
 
 void LogImpl::add_flushed(port::WriteBatch& entries) {
-  if (!group_->records.empty()) entries.put(store_prefix(options_.name) + "end", encode(group_->end));
-}
-
-// Disk thread. No entry of the group reaches the store, so its bytes can go at once; on a full disk they must. That it
-// may fail does not matter: they are leftovers.
-void LogImpl::undo_parts(std::vector<Part>& parts) {
-  for (Part& part : parts) {
-    if (!part.file) continue;
-    if (part.is_new)
-      log_failed_cleanup(files_.unlink(path(part.segment)));
-    else
-      log_failed_cleanup(part.file->truncate(part.offset));
-  }
+  if (!group_->parts.empty()) entries.put(store_prefix(options_.name) + "end", encode(group_->end));
 }
 
 void LogImpl::finished(const Result<>& outcome) {
-  if (!outcome) reserved_.group_failed();
+  reserved_.group_ended(outcome.has_value());
   if (!group_) {
     PH_ASSERT(doomed_ && !outcome, "finished() follows begin()");
     doomed_ = false;
     return;
   }
   auto group = std::move(group_);
-  pending_bytes_ -= bytes_of(group->records);
-  if (group->records.empty()) return;
+  const bool has_records = !tail_.writing().rows.empty();
+  if (!outcome && tail_.failed()) {
+    owes_filler_ = true;
+    watchers_.run();
+  }
+  if (!has_records) return;
   if (!outcome) {
     log_error("spool_write_failed", {{"spool", options_.name}, {"error", outcome.error().to_string()}});
     if (!group->touched) return;
@@ -270,23 +283,38 @@ void LogImpl::finished(const Result<>& outcome) {
     return;
   }
   leftovers_.committed(group->cleaned ? group->leftovers : Leftovers::Sizes());
+  std::vector<LogTail::Extent> extents;
+  extents.reserve(tail_.writing().rows.size());
   for (Part& part : group->parts) {
     auto [it, fresh] = segments_.try_emplace(part.segment);
     if (fresh) it->second = {0, end_byte_, part.begins, {}};
     it->second.bytes = part.end;
     end_byte_ = it->second.base + part.end;
     for (const Mark& m : part.marks) it->second.mark(m);
+    for (uint64_t begin = part.offset; const uint64_t end : part.record_ends)
+      extents.push_back({end - std::exchange(begin, end), it->second.base + end});
   }
   end_ = group->end;
   active_ = std::exchange(seal_, false) ? nullptr : group->parts.back().file;
+  tail_.written(std::move(extents));
   watchers_.run();
+  free_tail();
+}
+
+/// Keeps the written records that a cursor within the tail has not passed.
+void LogImpl::free_tail() {
+  uint64_t needed = UINT64_MAX;
+  for (const LogCursor* cursor : *cursors_)
+    if (options_.readable_unsynced && tail_.has(cursor->position())) needed = std::min(needed, cursor->position());
+  tail_.free_below(std::max(needed, floor_));
 }
 
 // --- reading
 
 std::unique_ptr<SegmentLog::Cursor> LogImpl::read_from(uint64_t sequence, std::optional<uint64_t> events_before,
                                                        std::optional<Place> end) {
-  return std::make_unique<LogCursor>(*this, std::min(std::max(sequence, kFirstSequence), end_.end), events_before, end);
+  sequence = std::min(std::max(sequence, kFirstSequence), tail_.shown_end());
+  return std::make_unique<LogCursor>(*this, sequence, events_before, end);
 }
 
 std::unexpected<Error> LogImpl::unreadable(uint64_t segment, uint64_t position, const Error& error) {
@@ -356,6 +384,7 @@ void LogImpl::release_below(uint64_t sequence) {
   sequence = std::min(sequence, end_.end);
   if (sequence <= floor_) return;
   floor_ = sequence;
+  free_tail();
   port::WriteBatch batch;
   std::string number;
   put_key(number, floor_);

@@ -3,7 +3,7 @@
 // runs on the disk thread. Guarantees:
 //   - a reader never sees past the durable end; a sequence is never used twice, also across an empty log and restarts;
 //   - with `readable_unsynced`, that end includes records that no client waits for, up to a second before their sync
-//     (reserved_sequences.h);
+//     (reserved_sequences.h), and a cursor may ask for records that are not written yet (log_tail.h);
 //   - after a crash, bytes behind the durable end are cut; below it nothing is ever cut: a damaged record is
 //     quarantined with its bytes, counted, alarmed, and read as a gap;
 //   - a read error is not damage: only a checksum that does not match bytes that were read, or a file that is missing
@@ -26,6 +26,7 @@
 #include "port/files.h"
 #include "port/keyed_store.h"
 #include "store/commit/committer.h"
+#include "store/spool/log_tail.h"
 
 namespace ph::spool {
 
@@ -38,26 +39,11 @@ struct SegmentLogOptions {
   /// Runs before a cursor passes the damaged records [first, last). An error holds the cursor, as a read error does.
   std::function<Result<>(uint64_t first, uint64_t last)> on_damaged{};
   bool readable_unsynced = false;  // the records of requests with commit::Sync::later
-  uint64_t disk_run = 0;           // changes when the disk may have lost unsynced writes; 0: unknown
+  bool write_may_wait = false;     // no target is held up if shown records are written only with their sync
   WallTime opened_at{};            // the time of a filler
   bool record_per_line = false;    // append() cuts blocks as event::cut_into_lines(), and returns the last sequence
   /// Returns a lower `segment_bytes` for the next group. Null: there is none.
   std::function<uint64_t()> segment_limit{};
-};
-
-/// A record for a cursor: an encoded block and its number of events. It covers the positions [first, sequence], which
-/// are more than one if sequences belonged to a failed group, or if several records are lost.
-struct Record {
-  uint64_t first = 0;
-  uint64_t sequence = 0;  // the last position that it stands for
-  uint64_t events = 0;
-  uint64_t events_before = 0;  // events in everything before it, since the log was made
-  WallTime accepted_at{};
-  Slice block;            // encoded block; a gap block (topic "damaged") where the record was damaged
-  uint64_t bytes = 0;     // size on disk; 0 if damaged
-  uint64_t end_byte = 0;  // SegmentLog::end_byte() as it was when this record was the last one
-  bool damaged = false;
-  bool released = false;  // with `damaged`: no fault; the log deleted the records while the route lacked this target
 };
 
 struct SpoolStats {
@@ -97,6 +83,7 @@ class SegmentLog : public commit::Participant {
   virtual uint64_t append(Slice block, uint64_t events, WallTime accepted_at) = 0;
   /// Gives up the reserved sequences at an orderly end, so that the next start skips none. Commit `entries`.
   virtual void release_sequences(port::WriteBatch& entries) = 0;
+  virtual LogTail& tail() = 0;
   /// Bytes of records that are appended and not durable yet.
   virtual uint64_t pending_bytes() const = 0;
   /// Sequence behind the last durable record.
@@ -108,7 +95,8 @@ class SegmentLog : public commit::Participant {
   /// Random; changes if the log's state in the store was lost.
   virtual uint64_t epoch() const = 0;
   virtual const std::string& name() const = 0;
-  /// Runs `grown` on the loop after each group that became durable, until the returned handle is gone.
+  /// Runs `grown` on the loop after each group that became durable or has lost shown records, until the returned
+  /// handle is gone.
   [[nodiscard]] virtual std::shared_ptr<void> watch(std::function<void()> grown) = 0;
 
   /// A position with the number of events before it.
@@ -116,13 +104,15 @@ class SegmentLog : public commit::Participant {
     uint64_t sequence = 0;
     uint64_t events_before = 0;
   };
+  /// How far a cursor reads: to the durable end, or also the records that the tail shows.
+  enum class Reach : uint8_t { written, shown };
   /// Reads forward from a sequence; keeps its place, so reading on is sequential. Several may exist.
   class Cursor {
    public:
     virtual ~Cursor() = default;
     /// Returns the record at the cursor and moves behind it; nullopt at the end. A read error leaves the cursor and the
     /// segment as they were: the caller tries again later.
-    virtual Result<std::optional<Record>> next() = 0;
+    virtual Result<std::optional<Record>> next(Reach reach = Reach::written) = 0;
     /// After next() failed: moves to the next segment that can be read, and returns where it begins. The log keeps the
     /// passed records. nullopt: there is no such segment yet, and the cursor did not move; later records then begin a
     /// new one.

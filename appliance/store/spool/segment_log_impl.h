@@ -50,11 +50,14 @@ class LogImpl final : public SegmentLog {
   void add_flushed(port::WriteBatch& entries) override;
   bool may_finish_unsynced(port::WriteBatch& entries) override { return reserved_.covers(group_->end.end, entries); }
   void finished(const Result<>& outcome) override;
+  bool show_pending() override;
+  void hide_pending() override { tail_.hide(); }
 
   // SegmentLog
   uint64_t append(Slice block, uint64_t events, WallTime accepted_at) override;
-  void release_sequences(port::WriteBatch& entries) override { reserved_.release(entries); }
-  uint64_t pending_bytes() const override { return pending_bytes_; }
+  void release_sequences(port::WriteBatch& entries) override;
+  LogTail& tail() override { return tail_; }
+  uint64_t pending_bytes() const override { return tail_.pending_bytes(); }
   uint64_t durable_end() const override { return end_.end; }
   uint64_t first_sequence() const override { return floor_; }
   uint64_t durable_events() const override { return end_.events; }
@@ -71,9 +74,6 @@ class LogImpl final : public SegmentLog {
   uint64_t end_byte() const override { return end_byte_; }
 
   // for cursors
-  const std::shared_ptr<Cursors>& cursors() const { return cursors_; }
-  Segments& segments() { return segments_; }
-  port::Files& files() { return files_; }
   std::string path(uint64_t segment) const { return options_.directory + "/" + segment_name(segment); }
   /// Sequence at which a segment takes over from the one before it.
   uint64_t begins(Segments::iterator segment);
@@ -91,12 +91,6 @@ class LogImpl final : public SegmentLog {
 
  private:
   friend class LogCursor;
-  struct Pending {
-    uint64_t sequence;
-    uint64_t events;
-    WallTime accepted_at;
-    Slice block;
-  };
   /// The part of a group for one segment.
   struct Part {
     uint64_t segment = 0;
@@ -105,12 +99,12 @@ class LogImpl final : public SegmentLog {
     uint64_t offset = 0;  // where it begins to write records
     uint64_t end = 0;     // behind the last one
     std::vector<Mark> marks;
+    std::vector<uint64_t> record_ends;  // the first and the last record of a batch include its head and its foot
     std::shared_ptr<port::File> file;
     std::string buffer;  // not written yet; it ends at `end`
     Result<> write_out();
   };
   struct Group {
-    std::vector<Pending> records;
     std::vector<Part> parts;
     DurableEnd end;                      // before the group; flush() advances it
     std::shared_ptr<port::File> active;  // active_ when it began
@@ -120,11 +114,11 @@ class LogImpl final : public SegmentLog {
     bool touched = false;  // flush() was called
   };
 
-  Result<Part*> part_for(Group& group, const Pending& record);
+  Result<Part*> part_for(Group& group, size_t row);
   size_t encode_into(Part& part, Group& group, size_t from);
   Result<> write_group(Group& group);
   Result<> finish(Part& part);
-  void undo_parts(std::vector<Part>& parts);
+  void free_tail();
   void retire_released();
   void retire(Segments::iterator segment);
 
@@ -133,7 +127,8 @@ class LogImpl final : public SegmentLog {
   port::KeyedStore& store_;
   Segments segments_;
   DurableEnd end_;
-  uint64_t next_;  // above end_.next while records are pending
+  LogTail tail_;
+  bool owes_filler_ = false;  // for lost records; it precedes the next one
   ReservedSequences reserved_{options_};
   uint64_t floor_;
   uint64_t end_byte_ = 0;
@@ -150,8 +145,6 @@ class LogImpl final : public SegmentLog {
   std::map<uint64_t, ReadError> unreadable_;  // by segment
   const port::FileStat directory_;            // of options_.directory, as it was opened
   bool seal_ = false;                         // seal() was called while a group was being written
-  std::vector<Pending> pending_;
-  uint64_t pending_bytes_ = 0;  // in pending_ and group_
   bool doomed_ = false;  // begin() was called again before finished(): that second group fails with the first one
   std::unique_ptr<Group> group_;        // the disk thread's between begin() and finished()
   std::shared_ptr<port::File> active_;  // file of end_.segment, while it may be appended to
@@ -166,7 +159,7 @@ class LogCursor final : public SegmentLog::Cursor {
             std::optional<SegmentLog::Place> end)
       : log_(log),
         end_(end),
-        all_(log.cursors()),
+        all_(log.cursors_),
         position_(position),
         events_(events_before.value_or(0)),
         events_given_(events_before.has_value()) {
@@ -178,7 +171,7 @@ class LogCursor final : public SegmentLog::Cursor {
   /// Closes the descriptor of a deleted segment without records from `end` on. Otherwise its bytes would stay on a disk
   /// that may be full.
   void let_go(uint64_t segment, uint64_t end);
-  Result<std::optional<Record>> next() override;
+  Result<std::optional<Record>> next(SegmentLog::Reach reach) override;
   std::optional<SegmentLog::Place> pass_unreadable() override;
   uint64_t position() const override { return held_ ? held_->first : position_; }
 
@@ -191,6 +184,7 @@ class LogCursor final : public SegmentLog::Cursor {
   };
   SegmentLog::Place end() const;
   Result<std::optional<Record>> read_next();
+  std::optional<Record> read_tail(SegmentLog::Reach reach);
   Result<bool> ensure_open();
   Result<> open_at(LogImpl::Segments::iterator segment);
   bool leave_segment(std::string reason);
