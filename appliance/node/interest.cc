@@ -57,12 +57,12 @@ relay::Tap::Match Interest::match_topics() const {
     const auto upstream = r.forward == settings::Forward::subscribed ? upstream_index(r.to.front()) : std::nullopt;
     conditions.push_back(upstream ? std::optional(Condition{*upstream, r.category}) : std::nullopt);
   }
-  return [routes = routes_, remote = remote_->filters(), conditions = std::move(conditions)](std::string_view topic) {
-    std::vector<size_t> takers = routes.of_topic(topic);
+  return [routes = routes_, remote = remote_->filters(), conditions = std::move(conditions)](
+             std::string_view topic, std::vector<size_t>& takers) {
+    takers = routes.of_topic(topic, std::move(takers));
     std::erase_if(takers, [&](size_t i) {
       return conditions[i] && !remote->matches(conditions[i]->upstream, conditions[i]->category, topic);
     });
-    return takers;
   };
 }
 

@@ -5,11 +5,42 @@
 
 namespace ph::port {
 
-void MessageTap::take_all(MessageRun run, PartDone done) {
-  for (size_t i = 0; i < run.messages.size(); ++i) {
-    run.messages[i].publisher = run.publisher;
-    take(std::move(run.messages[i]), {}, [done, i](const Result<>& outcome) { done(i, 1, outcome.has_value()); });
-  }
+MessageRun::Row MessageRun::row_of(const Message& message) {
+  return {.qos = message.qos,
+          .retain = message.retain,
+          .age_exact = message.age_exact,
+          .expiry_seconds_plus_one = message.expiry_seconds_plus_one,
+          .age = message.age,
+          .stamp = message.stamp};
+}
+
+void MessageRun::add(Row row, const Texts& texts) {
+  if (!bytes_) bytes_ = std::make_shared<std::string>();
+  rows_.push_back({std::move(row), bytes_->size(), static_cast<uint32_t>(texts.topic.size()),
+                   static_cast<uint32_t>(texts.properties.size()), static_cast<uint32_t>(texts.payload.size())});
+  bytes_->append(texts.topic).append(texts.properties).append(texts.payload);
+}
+
+void MessageRun::reserve_like(const MessageRun& earlier) {
+  constexpr size_t kReservedMax = 256 << 10;  // one large message must not cost each idle worker its size
+  if (!bytes_) bytes_ = std::make_shared<std::string>();
+  bytes_->reserve(std::min(earlier.bytes(), kReservedMax));
+  rows_.reserve(earlier.size());
+}
+
+MessageRun::Texts MessageRun::texts(size_t i) const {
+  const Placed& at = rows_[i];
+  const char* const begin = bytes_->data() + at.offset;
+  return {{begin, at.topic}, {begin + at.topic, at.properties}, {begin + at.topic + at.properties, at.payload}};
+}
+
+void MessageTap::take(const Message& message, WriteBatch with, std::move_only_function<void(Result<>)> done) {
+  MessageRun::Row row = MessageRun::row_of(message);
+  row.entries = std::make_shared<MessageRun::Entries>(MessageRun::Entries{std::move(with)});
+  MessageRun run;
+  run.add(std::move(row), {message.topic, message.properties, message.payload.view()});
+  take_run(std::move(run),
+           {[then = std::move(done)](size_t, size_t, const Result<>& outcome) mutable { then(outcome); }});
 }
 
 void MessageSink::publish_all(std::span<const Message> messages, std::move_only_function<void(Refused)> done) {

@@ -27,21 +27,6 @@ struct Message {
   bool retain = false;
   uint64_t expiry_seconds_plus_one = 0;  // 0: none
   std::string properties;  // encoded MQTT 5 properties without length, topic alias, subscription id and expiry
-  // To a tap: store key for the state that ack = "far" waits for. It is written in the same commit. Empty: none.
-  std::string far_key;
-  /// To a tap: the needs of the client that has published the message.
-  struct Publisher {
-    // The tap alone uses the value: it sets it when it refuses a message, and then refuses all further ones that share
-    // it. They would otherwise overtake the message that their publisher has to repeat. May be null.
-    std::shared_ptr<bool> refused{};
-    // The tap alone uses the value: the publisher's latest message that waits for the end of its path. May be null.
-    std::shared_ptr<std::weak_ptr<void>> latest_far{};
-    Duration sync_wait{};  // so long may the result wait for a sync that other messages share
-    // Runs on the tap's loop if the result has to wait. The message is then written, and can no longer be refused.
-    std::function<void()> written{};
-    std::string source{};  // its user and client id, by event::encode_source(); empty: unknown
-  };
-  Publisher publisher{};
   // To a sink: position of the message in its source stream, the same after a restart. 0: not remembered.
   StreamId stream{};
   uint64_t position = 0;
@@ -73,10 +58,66 @@ struct Message {
   bool keeps_command = false;  // to a sink: it is not retained in the place of a message that may become a command
 };
 
-/// Consecutive messages of one client, all with QoS 1 and without the retain flag.
-struct MessageRun {
-  Message::Publisher publisher;  // replaces that of each message
-  std::vector<Message> messages;
+/// The tap's state of a client's connection. Only the tap's loop changes it.
+struct Publisher {
+  std::string source{};  // its user and client id, by event::encode_source()
+  // MQTT 3 cannot repeat one message. After a refusal, further ones with QoS 1 or 2 would overtake the refused one, so
+  // the tap refuses them, too.
+  bool repeats_all = false;
+  bool refused = false;
+  std::weak_ptr<void> latest_far{};  // its latest message that waits for the end of its path
+};
+
+/// Messages on their way to the tap: one buffer, and a row for each.
+class MessageRun {
+ public:
+  /// Store entries that are committed atomically with a message, such as the packet id of one with QoS 2.
+  struct Entries {
+    WriteBatch batch{};
+    std::string far_key{};  // for the state that ack = "far" waits for; empty: none
+  };
+  /// Its members have the meaning of those of Message.
+  struct Row {
+    uint8_t qos = 0;
+    bool retain = false;
+    bool age_exact = true;
+    bool awaits_readable = false;  // subscribers here get it after Progress::readable
+    uint64_t expiry_seconds_plus_one = 0;
+    Duration age{};
+    RetainedStamp stamp{};
+    Duration sync_wait{};                    // so long may the result wait for a sync that other messages share
+    std::shared_ptr<Publisher> publisher{};  // null: it is not of a client
+    std::shared_ptr<Entries> entries{};      // may be null
+  };
+  struct Texts {
+    ByteView topic{};
+    ByteView properties{};
+    ByteView payload{};
+    size_t size() const { return topic.size() + properties.size() + payload.size(); }
+  };
+
+  static Row row_of(const Message& message);
+
+  void add(Row row, const Texts& texts);
+  /// Expects as many messages as `earlier` has.
+  void reserve_like(const MessageRun& earlier);
+  size_t size() const { return rows_.size(); }
+  size_t bytes() const { return bytes_ ? bytes_->size() : 0; }
+  const Row& row(size_t i) const { return rows_[i].row; }
+  Texts texts(size_t i) const;
+  /// Call it after the last add().
+  Slice payload(size_t i) const { return {bytes_, texts(i).payload}; }
+
+ private:
+  struct Placed {
+    Row row;
+    size_t offset;
+    uint32_t topic;  // sizes
+    uint32_t properties;
+    uint32_t payload;
+  };
+  std::shared_ptr<std::string> bytes_;
+  std::vector<Placed> rows_;
 };
 
 constexpr Message::Offer offer_of(bool offered, bool second_hand) {
@@ -99,15 +140,20 @@ class MessageTap {
   /// Returns true if a route matches this topic. Cheap and callable from each worker, because it uses an immutable
   /// snapshot.
   virtual bool matches(std::string_view topic) const = 0;
-  /// Stores a message for every matching route. `done` runs on the event plane's loop when the message is as durable as
-  /// its routes require (`local`: group commit; `far`: end of the path); the caller posts to its own loop. After an
-  /// error (spool full, disk error) no part of the message is stored: send no PUBACK, or reason code 0x97 to a version
-  /// 5 client.
-  /// `with`: store entries that are committed atomically with the message, such as the packet id of a QoS 2 message.
-  virtual void take(Message message, WriteBatch with, std::move_only_function<void(Result<>)> done) = 0;
-  /// Does the same for each message of a run. `done` runs once for each of the parts into which the tap divides it.
-  using PartDone = std::function<void(size_t first, size_t count, bool stored)>;
-  virtual void take_all(MessageRun run, PartDone done);
+  /// Reports on consecutive messages of a run, on the event plane's loop; the caller posts to its own.
+  struct Progress {
+    /// Runs once for each message: when it is as durable as its routes require (`local`: group commit; `far`: end of
+    /// the path). After an error (spool full, disk error) no part of it is stored: send no PUBACK, or reason code 0x97
+    /// to a version 5 client.
+    std::move_only_function<void(size_t first, size_t count, const Result<>&)> done;
+    /// May precede `done`, if that has to wait for a shared sync. Targets then have the messages, and only a failing
+    /// disk can still refuse them. Needed if a row `awaits_readable`.
+    std::move_only_function<void(size_t first, size_t count)> readable{};
+  };
+  /// Stores each message for every matching route.
+  virtual void take_run(MessageRun run, Progress progress) = 0;
+  /// Does that for one message of the broker itself, and commits `with` atomically with it.
+  void take(const Message& message, WriteBatch with, std::move_only_function<void(Result<>)> done);
   /// After a restart: continues to wait for the state under a far_key. `done` runs on the event plane's loop when the
   /// message has arrived, or if that state no longer exists.
   virtual void resume_far(std::string waits_for, Task done) {

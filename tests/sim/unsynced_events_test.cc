@@ -16,7 +16,9 @@ namespace {
 
 struct Load {
   Duration pause_max;
-  double qos_1;  // share of the messages
+  double qos_1;             // share of the messages
+  double power_cuts = 0.7;  // share of the crashes
+  double disk_faults = 0;   // of a round
 };
 
 class UnsyncedRun {
@@ -29,9 +31,16 @@ class UnsyncedRun {
     Random& random = world_.random();
     for (int round = 0; round < 8; ++round) {
       Node& victim = *nodes[random.below(std::size(nodes))];
-      const Crash kind = random.chance(0.7) ? Crash::power_cut : Crash::kill;
+      const Crash kind = random.chance(load_.power_cuts) ? Crash::power_cut : Crash::kill;
       trickle((20 + random.below(20)) * (load_.qos_1 < 1 ? 1 : 4));
       if (random.chance(0.2)) edge_.reload();
+      if (load_.disk_faults > 0 && random.chance(load_.disk_faults)) {
+        victim.fail_disk(random.chance(0.5) ? DiskFault::broken : DiskFault::full);
+        trickle(30);
+        victim.fail_disk(DiskFault::none);
+        world_.run_for(70s);  // until it shows its tail again
+        continue;
+      }
       random.chance(0.5) ? victim.arm(kind, random.below(8)) : victim.crash(kind);
       trickle(4);
       victim.crash(kind);
@@ -44,7 +53,7 @@ class UnsyncedRun {
     check();
   }
 
-  /// Returns the events that have arrived although a power cut has removed them from the edge.
+  /// Returns the events that have arrived although a crash has removed them from the edge.
   uint64_t only_at_receiver() const { return receiver_.intake().events - edge_.rows().at(0).counters.in; }
 
  private:
@@ -65,7 +74,7 @@ class UnsyncedRun {
     if (name != "edge") return out;
     out.config += seed_ % 3 == 0 ? "topics = ['m']\nack = 'far'\n" : "topics = ['m']\n";
     out.on_crash = [this](Crash kind) {
-      edge_power_cuts_ += kind == Crash::power_cut;
+      ++edge_crashes_;
       constexpr Duration kDiskTime = 100ms;
       const Instant safe = world_.now() - commit::Committer::kUnsyncedMax - kDiskTime;
       for (Sent& sent : sent_)
@@ -78,14 +87,14 @@ class UnsyncedRun {
     for (; messages > 0; --messages, world_.run_for(world_.between(0ms, load_.pause_max))) {
       if (!edge_.up()) continue;
       const size_t number = sent_.size();
-      port::Message message;
-      message.topic = "m";
-      message.payload = Slice(std::to_string(number));
-      message.qos = sent_.emplace_back().qos = world_.random().chance(load_.qos_1) ? 1 : 0;
-      message.publisher.sync_wait = Duration::max();
-      edge_.assembly().events().tap()->take(std::move(message), {}, [this, number](const Result<>& stored) {
-        if (stored) sent_[number].stored_at = world_.now();
-      });
+      sent_.emplace_back().qos = world_.random().chance(load_.qos_1) ? 1 : 0;
+      port::MessageRun run;
+      run.add({.qos = sent_.back().qos, .sync_wait = Duration::max()},
+              {.topic = "m", .payload = std::to_string(number)});
+      edge_.assembly().events().tap()->take_run(std::move(run),
+                                                {[this, number](size_t, size_t, const Result<>& stored) {
+                                                  if (stored) sent_[number].stored_at = world_.now();
+                                                }});
     }
   }
 
@@ -104,12 +113,12 @@ class UnsyncedRun {
     for (const Node* node : {&edge_, &relay_})
       for (const Node::Row& row : node->rows()) EXPECT_EQ(row.counters.in, row.counters.delivered) << node->describe();
     EXPECT_EQ(relay_.intake().gaps, 0U);
-    // A power cut may renew the stream. The edge must not take it for a rollback, which would also change its ids.
+    // A crash may renew the stream. The edge must not take it for a rollback, which would also change its ids.
     EXPECT_FALSE(edge_.store().get(stored::prefix("renewed_ids")).value());
     size_t streams = 0;
     const std::string prefix = "r/" + std::string(edge_.id().bytes());
     EXPECT_TRUE(relay_.store().scan(prefix, [&](ByteView, ByteView) { return ++streams > 0; }));
-    EXPECT_LE(streams, 1 + edge_power_cuts_);
+    EXPECT_LE(streams, 1 + edge_crashes_);
     const auto& rows = receiver_.assembly().events().audit()->auditor().rows();
     EXPECT_EQ(rows.size(), 1U);
     for (const auto& [flow, row] : rows) EXPECT_EQ(row.missing, 0U);
@@ -118,7 +127,7 @@ class UnsyncedRun {
   const uint64_t seed_;
   const Load load_;
   std::vector<Sent> sent_;
-  size_t edge_power_cuts_ = 0;
+  size_t edge_crashes_ = 0;
   World world_;
   Fabric fabric_{world_};
   Node edge_{world_, fabric_, options("edge", "relay")};
@@ -143,6 +152,14 @@ TEST(UnsyncedEvents, a_power_cut_costs_at_most_a_second_of_them_and_no_other_eve
 
 TEST(UnsyncedEvents, shared_syncs_lose_no_acknowledged_message_and_store_none_twice) {
   run_seeds({20ms, 1});
+}
+
+TEST(UnsyncedEvents, a_kill_at_any_point_of_a_tail_loses_no_acknowledged_message) {
+  run_seeds({.pause_max = 20ms, .qos_1 = 0.7, .power_cuts = 0});
+}
+
+TEST(UnsyncedEvents, a_failed_write_of_a_tail_loses_no_acknowledged_message) {
+  run_seeds({.pause_max = 20ms, .qos_1 = 1, .power_cuts = 0.3, .disk_faults = 0.6});
 }
 
 }  // namespace

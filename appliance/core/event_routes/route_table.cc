@@ -37,8 +37,9 @@ std::optional<size_t> RouteTable::of_category(std::string_view category) const {
   return explained->rule;
 }
 
-std::vector<size_t> RouteTable::of_topic(std::string_view topic) const {
-  std::vector<size_t> out;
+std::vector<size_t> RouteTable::of_topic(std::string_view topic, std::vector<size_t> reused) const {
+  std::vector<size_t> out = std::move(reused);
+  out.clear();
   filters_.match(topic, topic.starts_with('$'),
                  [&](const std::vector<size_t>& rules) { out.insert(out.end(), rules.begin(), rules.end()); });
   std::ranges::sort(out);

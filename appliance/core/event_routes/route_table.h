@@ -38,8 +38,8 @@ class RouteTable {
   };
   std::optional<Explained> explain(std::string_view category) const;
 
-  /// Returns the routes that match the topic, ascending.
-  std::vector<size_t> of_topic(std::string_view topic) const;
+  /// Returns the routes that match the topic, ascending. `reused` gives the result its memory.
+  std::vector<size_t> of_topic(std::string_view topic, std::vector<size_t> reused = {}) const;
 
  private:
   struct Mask {

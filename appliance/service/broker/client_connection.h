@@ -23,16 +23,16 @@ class Worker;
 struct Client;
 struct LoginProof;
 struct ScramExchange;
+struct TapClient;
 
 /// QoS 1 and 2 messages of a client that other workers have not handled yet (backpressure.h).
 struct Unseen {
-  uint32_t fresh = 0;                 // sent after the last barrier (WorkerMail::when_handled()),
-  uint32_t asked = 0;                 // and before it
-  bool waits = false;                 // reading from the client is paused until the barrier is reached
-  bool preloads = false;              // or until other nodes have the payload of its large message (publish_handler.h)
-  std::shared_ptr<bool> tap_refused;  // `refused` of port::Message, for version 3
-  std::shared_ptr<std::weak_ptr<void>> latest_far;  // of port::Message
-  std::unique_ptr<session::PublisherPace> pace;     // from its first message with QoS 1 that waits for the disk
+  uint32_t fresh = 0;              // sent after the last barrier (WorkerMail::when_handled()),
+  uint32_t asked = 0;              // and before it
+  bool waits = false;              // reading from the client is paused until the barrier is reached
+  bool preloads = false;           // or until other nodes have the payload of its large message (publish_handler.h)
+  std::shared_ptr<TapClient> tap;  // from its first message for a route
+  std::unique_ptr<session::PublisherPace> pace;  // from its first message with QoS 1 that waits for the disk
 };
 
 class ClientConnection final : public port::ConnectionHandler, public session::ChannelHost {

@@ -6,6 +6,7 @@
 #include <set>
 
 #include "support/broker_rig.h"
+#include "support/single_tap.h"
 
 namespace ph::broker {
 namespace {
@@ -22,16 +23,17 @@ using testing::StartsWith;
 constexpr const char* kKeptLong = " clean=0 session_expiry=100000";
 
 /// Stores events together with the entries that the broker passes, unless `refusal` is set.
-class EventTap final : public port::MessageTap {
+class EventTap final : public test::SingleTap {
  public:
   explicit EventTap(DurableRig& rig) : rig_(rig) {}
   bool matches(std::string_view topic) const override { return topic.starts_with("e/"); }
-  void take(port::Message message, port::WriteBatch with, std::move_only_function<void(Result<>)> done) override {
-    rig_.loop().post([this, message = std::move(message), with = std::move(with), done = std::move(done)]() mutable {
-      if (refusal) return done(std::unexpected(*refusal));
-      with.put("tap/" + std::to_string(++taken), std::string(message.payload.view()));
-      rig_.committer().request({}, std::move(with), std::move(done));
-    });
+  void take_one(port::Message message, port::MessageRun::Entries entries, Done done) override {
+    rig_.loop().post(
+        [this, message = std::move(message), with = std::move(entries.batch), done = std::move(done)]() mutable {
+          if (refusal) return done(std::unexpected(*refusal));
+          with.put("tap/" + std::to_string(++taken), std::string(message.payload.view()));
+          rig_.committer().request({}, std::move(with), std::move(done));
+        });
   }
   size_t events() {
     size_t n = 0;

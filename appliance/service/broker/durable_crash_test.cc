@@ -8,6 +8,7 @@
 #include <set>
 
 #include "support/broker_rig.h"
+#include "support/single_tap.h"
 
 namespace ph::broker {
 namespace {
@@ -76,16 +77,17 @@ struct Publisher {
 };
 
 /// Stores events, one per message, together with the entries that the broker passes, like the log of a route.
-class StoreTap final : public port::MessageTap {
+class StoreTap final : public test::SingleTap {
  public:
   explicit StoreTap(DurableRig& rig) : rig_(rig) {}
   bool matches(std::string_view) const override { return on; }
-  void take(port::Message message, port::WriteBatch with, std::move_only_function<void(Result<>)> done) override {
-    rig_.loop().post([this, message = std::move(message), with = std::move(with), done = std::move(done)]() mutable {
-      if (++asked % 7 == 0) return done(fail("test.full", message.topic));
-      with.put("tap/" + std::to_string(asked), std::string(message.payload.view()));
-      rig_.committer().request({}, std::move(with), std::move(done));
-    });
+  void take_one(port::Message message, port::MessageRun::Entries entries, Done done) override {
+    rig_.loop().post(
+        [this, message = std::move(message), with = std::move(entries.batch), done = std::move(done)]() mutable {
+          if (++asked % 7 == 0) return done(fail("test.full", message.topic));
+          with.put("tap/" + std::to_string(asked), std::string(message.payload.view()));
+          rig_.committer().request({}, std::move(with), std::move(done));
+        });
   }
   /// How often each payload is there.
   std::map<std::string, int> events() {

@@ -9,6 +9,7 @@
 #include "core/session/records.h"
 #include "service/broker/pending_entries.h"
 #include "support/broker_rig.h"
+#include "support/single_tap.h"
 
 namespace ph::broker {
 namespace {
@@ -634,13 +635,13 @@ TEST_P(Durable, ended_sessions_are_erased_many_at_a_time) {
 }
 
 /// QoS 2 of a route with ack = "far": PUBREC waits for the far end over a restart, too.
-class FarTap final : public port::MessageTap {
+class FarTap final : public test::SingleTap {
  public:
   explicit FarTap(DurableRig& rig) : rig_(rig) {}
   bool matches(std::string_view topic) const override { return !topic.starts_with('$'); }  // as the filter # does
-  void take(port::Message message, port::WriteBatch with, std::move_only_function<void(Result<>)> done) override {
+  void take_one(port::Message, port::MessageRun::Entries entries, Done done) override {
     ++taken;
-    rig_.loop().post([this, key = message.far_key, with = std::move(with), done = std::move(done)]() mutable {
+    rig_.loop().post([this, key = entries.far_key, with = std::move(entries.batch), done = std::move(done)]() mutable {
       if (!key.empty()) with.put(key, "far");
       rig_.committer().request({}, std::move(with), [this, done = std::move(done)](const Result<>&) mutable {
         waiting.push_back([done = std::move(done)]() mutable { done({}); });

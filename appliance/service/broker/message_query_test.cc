@@ -3,6 +3,7 @@
 #include <gtest/gtest.h>
 
 #include "support/broker_rig.h"
+#include "support/single_tap.h"
 
 namespace ph::broker {
 namespace {
@@ -15,9 +16,9 @@ using testing::IsEmpty;
 using testing::SizeIs;
 
 /// Takes messages below "events/", or refuses them.
-struct MessageList final : port::MessageTap {
+struct MessageList final : test::SingleTap {
   bool matches(std::string_view topic) const override { return topic.starts_with("events/"); }
-  void take(port::Message message, port::WriteBatch, std::move_only_function<void(Result<>)> done) override {
+  void take_one(port::Message message, port::MessageRun::Entries, Done done) override {
     if (!refuses) taken.push_back(message.topic);
     done(refuses ? fail("spool.full", "no room") : Result<>());
   }

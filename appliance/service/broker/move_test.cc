@@ -6,6 +6,7 @@
 #include <set>
 
 #include "support/broker_rig.h"
+#include "support/single_tap.h"
 
 namespace ph::broker {
 namespace {
@@ -120,14 +121,14 @@ TEST_P(SessionMove, one_of_many_rivals_wins) {
 }
 
 /// A tap that responds when the test calls it.
-class HeldTap final : public port::MessageTap {
+class HeldTap final : public test::SingleTap {
  public:
   struct Taken {
     port::Message message;
     std::move_only_function<void(Result<>)> done;
   };
   bool matches(std::string_view topic) const override { return topic.starts_with("tap/"); }
-  void take(port::Message message, port::WriteBatch, std::move_only_function<void(Result<>)> done) override {
+  void take_one(port::Message message, port::MessageRun::Entries, Done done) override {
     taken.push_back({std::move(message), std::move(done)});
   }
   void answer(size_t i, Result<> result = {}) { taken.at(i).done(std::move(result)); }

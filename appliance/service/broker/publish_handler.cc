@@ -232,57 +232,22 @@ bool PublishHandler::lacks_disk(const session::MessageView& view, const Client* 
 
 void PublishHandler::tap(ClientConnection& connection, uint16_t packet_id, const session::MessageView& view,
                          RetainedPlace place) {
-  const bool stored = view.qos == 2 && connection.client->durable;
-  const session::MessagePtr message = stored ? storable() : outgoing_.share();
-  port::Message event = event_of(*message, context_.loop.now());
-  const Duration wait = view.qos == 1 ? sync_wait(connection) : Duration();
-  // Without a subscriber here, a message counts as routed when it arrives. So this worker need not be woken when it is
-  // written, but only for its PUBACK.
-  if (view.qos == 1 && !view.retain && !context_.hub && !router_.has_subscriber(view.topic))
-    return runs_.add(connection, packet_id, std::move(event), wait);
-  runs_.flush();
-  event.publisher = publisher_of(connection, view.qos);
-  event.publisher.sync_wait = wait;
-  if (view.qos == 0) {
-    router_.route(outgoing_, connection.client);
-    if (connection.listener->reports_refusals()) return tap_reporting(connection, std::move(event));
-    return context_.tap->take(std::move(event), {}, [this](Result<> result) {
-      if (!result) context_.loop.post([this] { context_.counters.dropped_tap_failed.add(); });
-    });
-  }
-  const uint64_t uid = connection.client->uid;
-  port::WriteBatch with;
-  if (stored) {
-    with = context_.durable->recording(uid, packet_id, *message);
-    event.far_key = session::keys::far(uid, packet_id);
-  }
-  const PublishResult accepted{uid, packet_id, message->qos, true, stored ? message->number : 0, stored};
-  if (wait > Duration::zero())
-    return tap_sharing_sync(std::move(event), std::make_shared<Tapped>(Tapped{connection.client->session->key(),
-                                                                              message, accepted, std::move(place)}));
-  context_.tap->take(
-      std::move(event), std::move(with),
-      [this, message, accepted, key = connection.client->session->key(),
-       place = std::move(place)](Result<> outcome) mutable {
-        PublishResult result = accepted;
-        result.accepted = outcome.has_value();
-        context_.loop.post([this, message, key, result, held = std::move(place)] { on_tapped(key, message, result); });
-      });
-}
-
-/// Ends the connection if a route refuses a message with QoS 0. `posthouse publish` takes the answer to its next ping
-/// for success, so that ping waits until the tap has seen the message.
-void PublishHandler::tap_reporting(ClientConnection& connection, port::Message event) {
+  TapRuns::Message message{.view = view, .packet_id = packet_id, .place = std::move(place)};
+  if (view.qos == 1) message.sync_wait = sync_wait(connection);
+  // Without a subscriber here, a message counts as routed when it arrives. So it needs no copy, and this worker is
+  // woken only for its PUBACK.
+  if (view.qos == 2 && connection.client->durable)
+    message.shared = storable();
+  else if (view.retain || (view.qos > 0 && (context_.hub || router_.has_subscriber(view.topic))))
+    message.shared = outgoing_.share();
+  runs_.add(connection, std::move(message));
+  if (view.qos > 0) return;
+  router_.route(outgoing_, connection.client);
+  if (!connection.listener->reports_refusals()) return;
+  // `posthouse publish` takes the answer to its next ping for success, so that ping waits until the tap has seen the
+  // message. Its result may wait for a far acknowledgement, but a wait for no routes ends as soon as it has its turn.
   connection.channel().slow_down();
-  context_.tap->take(std::move(event), {}, [this, key = connection.client->session->key()](const Result<>& result) {
-    if (result) return;
-    context_.loop.post([this, key] {
-      context_.counters.dropped_tap_failed.add();
-      const Client* const client = context_.find_client(key);
-      if (client && client->connection) client->connection->visit.dismiss(Cause::route_refused);
-    });
-  });
-  // The success of take() may wait for a far acknowledgement. A wait for no routes ends as soon as it has its turn.
+  runs_.flush();
   context_.tap->resume_far(std::string(1, '\0'), [this, id = connection.id()] {
     context_.loop.post([this, id] { backpressure_.resume(id); });
   });
@@ -293,56 +258,6 @@ Duration PublishHandler::sync_wait(ClientConnection& connection) const {
   const Instant now = context_.loop.now();
   if (!connection.unseen.pace) connection.unseen.pace = std::make_unique<session::PublisherPace>(now);
   return connection.unseen.pace->on_message(now);
-}
-
-/// Routes the message when the tap has written it. PUBACK waits for the tap's sync, and for the durable sessions.
-void PublishHandler::tap_sharing_sync(port::Message event, std::shared_ptr<Tapped> tapped) {
-  tapped->sync_wait = event.publisher.sync_wait;
-  event.publisher.written = [this, tapped] { context_.loop.post([this, tapped] { route_written(tapped); }); };
-  context_.tap->take(std::move(event), {}, [this, shared = std::move(tapped)](const Result<>& outcome) mutable {
-    context_.loop.post([this, ended = std::move(shared), accepted = outcome.has_value()] {
-      ended->result.accepted = accepted;
-      if (accepted) route_written(ended);
-      ended->place = {};
-      if (!accepted || --ended->parts == 0) results_.finish(ended->key, ended->result);
-    });
-  });
-}
-
-void PublishHandler::route_written(const std::shared_ptr<Tapped>& tapped) {
-  if (!tapped->message) return;
-  const DurabilityQuorum quorum =
-      route_stored(tapped->key, tapped->result.uid, std::exchange(tapped->message, nullptr));
-  tapped->place = {};
-  acks_.when_durable(
-      quorum,
-      [this, tapped] {
-        if (--tapped->parts == 0) results_.finish(tapped->key, tapped->result);
-      },
-      tapped->sync_wait);
-}
-
-void PublishHandler::on_tapped(const std::string& key, const session::MessagePtr& message,
-                               const PublishResult& result) {
-  if (!result.accepted) return results_.finish(key, result);
-  if (result.tapped) context_.durable->record(result.uid, result.packet_id, message);
-  route_and_finish(key, message, result);
-}
-
-/// Routes a message that was stored before, and answers the publisher when all receivers have it.
-void PublishHandler::route_and_finish(const std::string& key, const session::MessagePtr& message,
-                                      const PublishResult& result) {
-  // If the journal is obsolete, its stand-in routes the message, or the publisher repeats it.
-  if (message->redo && context_.hub && context_.hub->state.discarding) return results_.finish(key, result);
-  acks_.when_durable(route_stored(key, result.uid, message), [this, key, result] { results_.finish(key, result); });
-}
-
-/// `key` and `uid`: of the publisher's session.
-DurabilityQuorum PublishHandler::route_stored(const std::string& key, uint64_t uid,
-                                              const session::MessagePtr& message) {
-  const Client* publisher = context_.find_client(key);
-  if (publisher && publisher->uid != uid) publisher = nullptr;
-  return router_.route(message, publisher).quorum;
 }
 
 /// Publishes a will while the node stops. It does not wait for the tap, which with ack = "far" may never answer. The
@@ -455,7 +370,8 @@ void PublishHandler::store_and_route(ClientConnection& connection, uint16_t pack
                                  result = PublishResult{client.uid, packet_id, 2, true, message->number}] {
     Client* const publisher = context_.find_client(key);
     if (publisher && publisher->uid == result.uid && publisher->recording > 0) --publisher->recording;
-    route_and_finish(key, message, result);
+    const DurabilityQuorum quorum = route_stored(context_, router_, key, result.uid, message);
+    acks_.when_durable(quorum, [this, key, result] { results_.finish(key, result); });
   });
 }
 

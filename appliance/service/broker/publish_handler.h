@@ -3,9 +3,6 @@
 //   on_publish() -> topic name -> access rules -> limits -> the tap, if a route takes the topic -> Router::route()
 //   -> PUBACK or PUBREC, at once or when the message is on disk
 //
-// A message for the event plane reaches the sessions only after the event plane has written it, so that a refused one,
-// which the client repeats, is not delivered twice. QoS 0 does not wait, and QoS 2 waits for the sync, too.
-//
 // A QoS 2 message of a durable session and its packet id are one batch of the journal if all receivers are on this
 // worker. Otherwise the message is stored with its packet id first and routed afterwards; after a crash in between it
 // is routed again to the sessions that do not have it (docs/durability.md).
@@ -57,16 +54,6 @@ class PublishHandler {
     RetainedPlace place;
   };
 
-  /// A message that the tap may write before its sync.
-  struct Tapped {
-    std::string key;              // of the publisher's session
-    session::MessagePtr message;  // null: it is routed
-    PublishResult result;
-    RetainedPlace place;
-    Duration sync_wait{};
-    int parts = 2;  // that PUBACK waits for: the tap, and the sessions
-  };
-
   bool begin_preload(ClientConnection& connection, uint16_t packet_id, const RetainedPlace& place);
   void end_preload(ClientConnection& connection);
   std::optional<mqtt::ReasonCode> accept(ClientConnection& connection, uint16_t packet_id,
@@ -82,17 +69,11 @@ class PublishHandler {
   mqtt::ReasonCode answer_now(const ClientConnection& connection, const Fanout& fanout) const;
 
   void tap(ClientConnection& connection, uint16_t packet_id, const session::MessageView& view, RetainedPlace place);
-  void tap_reporting(ClientConnection& connection, port::Message event);
   Duration sync_wait(ClientConnection& connection) const;
-  void tap_sharing_sync(port::Message event, std::shared_ptr<Tapped> tapped);
-  void route_written(const std::shared_ptr<Tapped>& tapped);
   void publish_last_will(const session::MessagePtr& message);
-  void on_tapped(const std::string& key, const session::MessagePtr& message, const PublishResult& result);
   bool stores_first(ClientConnection& connection, const session::MessageView& view);
   session::MessagePtr storable();
   void store_and_route(ClientConnection& connection, uint16_t packet_id, RetainedPlace place);
-  void route_and_finish(const std::string& key, const session::MessagePtr& message, const PublishResult& result);
-  DurabilityQuorum route_stored(const std::string& key, uint64_t uid, const session::MessagePtr& message);
   bool waits_for_disk(ClientConnection& connection, uint16_t packet_id, uint8_t qos, Fanout& fanout);
 
   WorkerContext& context_;
@@ -104,7 +85,7 @@ class PublishHandler {
   DelayedPublisher& delayed_;
   ReadPauses& pauses_;
   Backpressure& backpressure_;
-  TapRuns runs_{context_, results_};
+  TapRuns runs_{context_, router_, acks_, results_};
   std::map<uint64_t, Preloading> preloading_;  // by connection
   session::Outgoing outgoing_;
   std::string properties_;  // buffers of the message that is being handled

@@ -1,8 +1,12 @@
-// TapRuns: passes messages with QoS 1 that have no subscriber here to the tap, as most messages of a gateway are. Owned
-// by the PublishHandler.
+// TapRuns: passes the messages of this worker's clients to the tap, and finishes them when it has answered. Owned by
+// the PublishHandler.
 //
-// A device that works off a backlog sends a hundred messages in one read. One by one, each would need a task for the
-// event plane, a request to the committer, and a task back. So those of one read travel as one run.
+// One by one, each message would need a task for the event plane, a request to the committer, a frame, and a task back.
+// So those of all clients travel as one run. It leaves at the end of the loop's turn, unless the previous one has left
+// less than kPace ago and no publisher waits.
+//
+// A message with QoS 1 reaches the sessions here when the targets of its routes have it, so that a refused one, which
+// the client repeats, is not delivered twice. QoS 2 waits for the sync, too. The caller routes those with QoS 0.
 #pragma once
 
 #include <cstdint>
@@ -12,34 +16,72 @@
 
 #include "port/message_sink.h"
 #include "service/broker/publish_results.h"
+#include "service/broker/router.h"
 
 namespace ph::broker {
 
+/// A connection that has published to a route.
+struct TapClient {
+  port::Publisher publisher;  // the tap's
+  std::string key;            // of its session
+  uint64_t uid = 0;
+  bool reports_refusals = false;  // also those of messages with QoS 0
+};
+
 class TapRuns {
  public:
-  TapRuns(WorkerContext& context, PublishResults& results) : context_(context), results_(results) {}
+  static constexpr Duration kPace = std::chrono::milliseconds(2);
+  static constexpr size_t kRunBytesMax = 256 << 10;
 
-  /// The message reaches the tap in this turn of the loop. `sync_wait`: as in port::Message::Publisher.
-  void add(ClientConnection& connection, uint16_t packet_id, port::Message event, Duration sync_wait);
+  struct Message {
+    session::MessageView view;
+    uint16_t packet_id = 0;
+    RetainedPlace place{};
+    Duration sync_wait{};          // as in port::MessageRun::Row
+    session::MessagePtr shared{};  // null: nothing here needs it. Retained messages always have it, for their stamp
+  };
+
+  TapRuns(WorkerContext& context, Router& router, DurableAcks& acks, PublishResults& results)
+      : context_(context), router_(router), acks_(acks), results_(results) {}
+
+  void add(ClientConnection& connection, Message message);
   /// Call it before the tap gets anything else that must not overtake the added messages.
   void flush();
 
  private:
-  /// What the PUBACKs of a run need.
-  struct Answers {
-    uint64_t connection = 0;
-    std::string key;  // of the publisher's session
-    uint64_t uid = 0;
-    std::vector<uint16_t> packet_ids{};
+  /// What remains to be done for a message.
+  struct Answer {
+    std::shared_ptr<const TapClient> client;
+    PublishResult result;
+    session::MessagePtr unrouted;
+    RetainedPlace place;
+    Duration sync_wait{};
+    uint8_t parts = 1;  // that the result waits for: the tap, and then the sessions
   };
+  struct Answers {
+    TapRuns& owner;
+    std::vector<Answer> rows{};
+  };
+  using AnswersPtr = std::shared_ptr<Answers>;
+
+  void schedule(bool hurried);
+  void route(const AnswersPtr& answers, size_t row);
+  void on_done(const AnswersPtr& answers, size_t row, bool stored);
+  void end_part(Answer& answer);
 
   WorkerContext& context_;
+  Router& router_;
+  DurableAcks& acks_;
   PublishResults& results_;
   port::MessageRun run_;
-  std::shared_ptr<Answers> answers_;  // null: run_ is empty
+  std::vector<Answer> answers_;  // one for each row of run_
+  bool posted_ = false;          // a flush() at the end of the turn
+  Instant next_at_{};
+  std::unique_ptr<port::Timer> timer_;  // made on the worker's thread, at its first use
 };
 
-/// Returns what the tap must know of a client that publishes with this QoS, except for `sync_wait`.
-port::Message::Publisher publisher_of(ClientConnection& connection, uint8_t qos);
+/// Routes a message that was stored before. `key` and `uid`: of the publisher's session.
+DurabilityQuorum route_stored(WorkerContext& context, Router& router, const std::string& key, uint64_t uid,
+                              const session::MessagePtr& message);
 
 }  // namespace ph::broker

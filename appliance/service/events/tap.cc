@@ -61,157 +61,164 @@ bool Tap::filter(size_t route, event::Block& message, EntryFilters::Dropped& dro
   return true;
 }
 
-/// Takes the texts from the message.
-event::Block Tap::head_of(port::Message& message) const {
-  event::Block block;
+const std::vector<size_t>& Tap::match(std::string_view topic) const {
+  match_(topic, matching_);
+  return matching_;
+}
+
+/// Sets all that a message has of its own, except for its id, its time and its payload.
+void Tap::describe(const port::MessageRun::Row& row, const port::MessageRun::Texts& texts, event::Block& block) const {
   block.kind = event::BlockKind::message;
   block.id.origin = self_;
   block.events = 1;
-  block.accepted_at = loop_.wall_now();
-  if (filters_) block.node_name = filters_->node_name();
-  block.file = std::move(message.publisher.source);
-  block.payload = message.payload;
-  block.topic = std::move(message.topic);
-  block.qos = message.qos;
-  block.retain = message.retain;
-  block.expiry_seconds_plus_one = message.expiry_seconds_plus_one;
-  block.properties = std::move(message.properties);
-  block.stamp = message.stamp;
-  if (block.retain || block.expiry_seconds_plus_one != 0)
-    block.published = publish_time(clock_, loop_.now(), {message.age, message.age_exact});
-  return block;
+  block.node_name = filters_ ? ByteView(filters_->node_name()) : ByteView();
+  block.file = row.publisher ? ByteView(row.publisher->source) : ByteView();
+  block.topic = texts.topic;
+  block.qos = row.qos;
+  block.retain = row.retain;
+  block.expiry_seconds_plus_one = row.expiry_seconds_plus_one;
+  block.properties = texts.properties;
+  block.stamp = row.stamp;
+  const bool ages = block.retain || block.expiry_seconds_plus_one != 0;
+  block.published = ages ? publish_time(clock_, loop_.now(), {row.age, row.age_exact}) : event::PublishTime();
 }
 
-std::optional<event::Block> Tap::block_of(size_t route, port::Message message) const {
-  if (std::ranges::count(match_(message.topic), route) == 0 ||
-      message.topic.size() + message.properties.size() + message.payload.size() > kMessageMax)
-    return std::nullopt;
+std::optional<event::Block> Tap::block_of(size_t route, const port::Message& message) const {
+  const port::MessageRun::Texts texts{message.topic, message.properties, message.payload.view()};
+  if (std::ranges::count(match(message.topic), route) == 0 || texts.size() > kMessageMax) return std::nullopt;
   EntryFilters::Dropped not_counted;  // they were counted when the message was published
-  event::Block block = head_of(message);
+  event::Block block{.accepted_at = loop_.wall_now(), .payload = message.payload};
+  describe(port::MessageRun::row_of(message), texts, block);
   // A mask in the topic removes the stamp.
   if (!filter(route, block, not_counted) || block.stamp != message.stamp) return std::nullopt;
   return block;
 }
 
-/// Messages that are in the logs of their routes, and share one request to the committer.
-struct Tap::Appended {
+/// Consecutive messages of a run that are in the logs of their routes, and share one request to the committer.
+struct Tap::Part {
+  size_t first = 0;
   size_t messages = 0;
   size_t bytes = 0;
-  uint8_t qos = 0;
+  uint8_t qos = 0;  // the highest
   bool retain = false;
   bool copied = false;  // their acknowledgement waits for the copy of a spool
+  bool awaits_readable = false;
+  Duration sync_wait = Duration::max();
+  std::vector<std::shared_ptr<port::Publisher>> publishers{};  // that wait for an answer
   std::vector<commit::Participant*> needs{};
+  port::WriteBatch entries{};
   FarParts far{};
   EntryFilters::Dropped dropped{};
 };
 
-/// Counts a refusal.
-Result<> Tap::admit(const port::Message& message, const port::Message::Publisher& publisher,
-                    std::span<const size_t> matching) {
+/// Counts a refusal. `part_bytes`: of the messages before it that are not committed yet.
+Result<> Tap::admit(const port::MessageRun& run, size_t row, std::span<const size_t> matching, size_t part_bytes) {
+  const port::MessageRun::Texts texts = run.texts(row);
+  const uint8_t qos = run.row(row).qos;
+  port::Publisher* const publisher = qos > 0 ? run.row(row).publisher.get() : nullptr;
   const auto refuse = [&](ErrorCode code, const std::string& why) {
     ++counters_.refused;
-    if (publisher.refused) *publisher.refused = true;
+    if (publisher) publisher->refused = true;
     return fail(code, why);
   };
-  if (publisher.refused && *publisher.refused)
+  if (publisher && publisher->repeats_all && publisher->refused)
     return refuse(spool::errors::full, "an earlier message of the publisher was refused");
   for (const size_t i : matching)
-    if (routes_[i].full() || !routes_[i].room() || routes_[i].parked_full(message.topic))
+    if (routes_[i].full() || !routes_[i].room() || routes_[i].parked_full(texts.topic))
       return refuse(spool::errors::full, routes_[i].name);
-  if (message.qos == 0 && waiting_bytes_ > limits::kTapBytesMax) {
+  if (qos == 0 && waiting_bytes_ + part_bytes > limits::kTapBytesMax) {
     ++counters_.shed;
     return refuse(spool::errors::full, "the disk does not keep up");
   }
   // Messages that do not fit into a link frame are refused here, while the publisher can still be informed.
-  if (message.topic.size() + message.properties.size() + message.payload.size() > kMessageMax)
-    return refuse(port::errors::never_taken, message.topic);
+  if (texts.size() > kMessageMax) return refuse(port::errors::never_taken, std::string(texts.topic));
   return {};
 }
 
-void Tap::take(port::Message message, port::WriteBatch with, std::move_only_function<void(Result<>)> done) {
-  const std::vector<size_t> matching = match_(message.topic);
-  if (Result<> admitted = admit(message, message.publisher, matching); !admitted) return done(std::move(admitted));
-  Appended appended;
-  append(message, matching, appended);
-  if (!appended.far.empty() && !message.far_key.empty()) with.put(message.far_key, encode(appended.far));
-  commit(std::move(appended), std::move(message.publisher), std::move(with), std::move(done));
-}
-
-/// A part ends before a refused message, so that the answers keep their order. It also ends with each message of a far
-/// route, whose PUBACK must not wait for the paths of later ones.
-void Tap::take_all(port::MessageRun run, const port::MessageTap::PartDone& done) {
-  Appended part;
-  const auto end_part = [&](size_t end) {
-    const size_t count = part.messages;
-    if (count == 0) return;
-    commit(std::exchange(part, {}), run.publisher, {},
-           [done, first = end - count, count](const Result<>& outcome) { done(first, count, outcome.has_value()); });
+/// A part ends before a refused message, so that the answers keep their order. A message of a far route is a part of
+/// its own, because its PUBACK must not wait for the paths of others.
+void Tap::take_run(const port::MessageRun& run, port::MessageTap::Progress progress) {
+  const auto reports = std::make_shared<port::MessageTap::Progress>(std::move(progress));
+  message_.accepted_at = loop_.wall_now();
+  Part part;
+  const auto end_part = [&] {
+    if (part.messages > 0) commit(std::exchange(part, {}), reports);
   };
-  for (size_t i = 0; i < run.messages.size(); ++i) {
-    port::Message& message = run.messages[i];
-    const std::vector<size_t> matching = match_(message.topic);
-    const bool admitted = admit(message, run.publisher, matching).has_value();
-    if (!admitted || std::ranges::any_of(matching, [this](size_t route) { return routes_[route].far; })) end_part(i);
+  std::vector<size_t> matching = std::move(matching_);  // a report may call matches()
+  for (size_t row = 0; row < run.size(); ++row) {
+    match_(run.texts(row).topic, matching);
+    const Result<> admitted = admit(run, row, matching, part.bytes);
+    if (!admitted || std::ranges::any_of(matching, [this](size_t route) { return routes_[route].far; })) end_part();
     if (!admitted) {
-      done(i, 1, false);
+      reports->done(row, 1, admitted);
       continue;
     }
-    message.publisher.source = run.publisher.source;
-    append(message, matching, part);
-    if (!part.far.empty()) end_part(i + 1);
+    append(run, row, matching, part);
+    if (!part.far.empty()) end_part();
   }
-  end_part(run.messages.size());
+  matching_ = std::move(matching);
+  message_.payload = {};
+  end_part();
 }
 
-void Tap::append(port::Message& message, std::span<const size_t> matching, Appended& to) {
-  event::Block block = head_of(message);
-  block.id = {self_, ingress_, next_number_, next_number_ + 1};
+void Tap::append(const port::MessageRun& run, size_t row, std::span<const size_t> matching, Part& to) {
+  const port::MessageRun::Row& from = run.row(row);
+  const port::MessageRun::Texts texts = run.texts(row);
+  if (to.messages++ == 0) to.first = row;
+  to.bytes += matching.size() * (kMessageCost + texts.size());
+  to.qos = std::max(to.qos, from.qos);
+  to.retain = to.retain || from.retain;
+  to.awaits_readable = to.awaits_readable || from.awaits_readable;
+  if (from.qos > 0) to.sync_wait = std::min(to.sync_wait, from.sync_wait);
+  if (from.qos > 0 && from.publisher && (to.publishers.empty() || to.publishers.back() != from.publisher))
+    to.publishers.push_back(from.publisher);
+  message_.id = {self_, ingress_, next_number_, next_number_ + 1};
   ++next_number_;
-  ++to.messages;
-  to.bytes += matching.size() * (kMessageCost + block.topic.size() + block.properties.size() + block.payload.size());
-  to.qos = block.qos;
-  to.retain = block.retain;
   for (const size_t i : matching) {
     TapRoute& route = routes_[i];
-    // A filter changes the block, so each route but the last one needs a copy.
-    std::optional<event::Block> copy = i == matching.back() ? std::nullopt : std::optional(block);
-    event::Block& stored = copy ? *copy : block;
-    if (!filter(i, stored, to.dropped)) continue;
-    to.copied = to.copied || (route.copied && to.qos > 0);
-    const uint64_t sequence = route.log->append(Slice(event::encode(stored)), 1, stored.accepted_at);
+    describe(from, texts, message_);  // the filter of the previous route may have changed it
+    message_.payload = run.payload(row);
+    if (!filter(i, message_, to.dropped)) continue;
+    to.copied = to.copied || (route.copied && from.qos > 0);
+    event::encode_header(message_, records_.head());
+    const uint64_t sequence = route.log->append(records_.finish(message_.payload.view()), 1, message_.accepted_at);
     if (std::ranges::count(to.needs, route.log) == 0) to.needs.push_back(route.log);
     if (route.far) to.far.emplace_back(&route.name, sequence);
   }
+  if (!from.entries) return;
+  to.entries.append(std::move(from.entries->batch));
+  if (!to.far.empty() && !from.entries->far_key.empty()) to.entries.put(from.entries->far_key, encode(to.far));
 }
 
-void Tap::commit(Appended appended, port::Message::Publisher publisher, port::WriteBatch with,
-                 std::move_only_function<void(Result<>)> done) {
+void Tap::commit(Part part, const std::shared_ptr<port::MessageTap::Progress>& progress) {
   auto waiting = std::make_shared<Waiting>();
-  if (publisher.refused)
-    waiting->done = [refused = std::move(publisher.refused), then = std::move(done)](Result<> outcome) mutable {
-      if (!outcome) *refused = true;
-      then(std::move(outcome));
-    };
-  else
-    waiting->done = std::move(done);
-  waiting->parts = 1 + appended.far.size();  // the commit, and each far route
-  if (appended.retain) waiting->retained_at = loop_.now();
-  for (const auto& [route, sequence] : appended.far) far_[*route].emplace(sequence, waiting);
+  waiting->parts = 1 + part.far.size();  // the commit, and each far route
+  if (part.retain) waiting->retained_at = loop_.now();
+  for (const auto& [route, sequence] : part.far) far_[*route].emplace(sequence, waiting);
   // Far acknowledgements come in any order, as when a relay has lost a message. Subscribers here need the publisher's.
-  if (const auto& latest = publisher.latest_far; latest && !appended.far.empty()) {
-    const auto earlier = std::static_pointer_cast<Waiting>(std::exchange(*latest, waiting).lock());
+  if (!part.far.empty() && !part.publishers.empty()) {
+    PH_ASSERT(part.messages == 1, "a message of a far route is a part of its own");
+    const auto earlier =
+        std::static_pointer_cast<Waiting>(std::exchange(part.publishers[0]->latest_far, waiting).lock());
     if (earlier && earlier->parts > 0) ++(earlier->next = waiting)->parts;
   }
-  auto counted = appended.dropped.empty() ? nullptr : filters_->count(std::move(appended.dropped), with);
-  waiting_bytes_ += appended.bytes;
+  waiting->done = [progress, first = part.first, count = part.messages,
+                   publishers = std::move(part.publishers)](const Result<>& outcome) {
+    if (!outcome)
+      for (const auto& publisher : publishers) publisher->refused = true;
+    progress->done(first, count, outcome);
+  };
+  auto counted = part.dropped.empty() ? nullptr : filters_->count(std::move(part.dropped), part.entries);
+  waiting_bytes_ += part.bytes;
   ++writing_;
-  // A subscriber here gets a message of a far route only with its acknowledgement.
+  // The origin of a far event waits for each hop, and a subscriber here gets it only with its acknowledgement.
+  const bool waits_far = !part.far.empty();
   commit::Sharing sharing{
-      .wait_max = publisher.sync_wait, .batches = appended.far.empty(), .events = appended.messages};
-  if (appended.far.empty() && publisher.written) sharing.readable = std::move(publisher.written);
-  auto committed = [this, alive = alive_, waiting, messages = appended.messages, bytes = appended.bytes,
-                    copied = appended.copied, far = std::move(appended.far),
-                    counted = std::move(counted)](const Result<>& outcome) {
+      .wait_max = part.sync_wait, .batches = !waits_far, .shows = !waits_far, .events = part.messages};
+  if (!waits_far && part.awaits_readable)
+    sharing.readable = [progress, first = part.first, count = part.messages] { progress->readable(first, count); };
+  auto committed = [this, alive = alive_, waiting, messages = part.messages, bytes = part.bytes, copied = part.copied,
+                    far = std::move(part.far), counted = std::move(counted)](const Result<>& outcome) {
     if (counted) counted(outcome.has_value());
     if (!*alive) return;
     waiting_bytes_ -= bytes;
@@ -224,23 +231,25 @@ void Tap::commit(Appended appended, port::Message::Publisher publisher, port::Wr
     else
       committer_.copies().wait([waiting] { waiting->part_done({}); });
   };
-  if (appended.qos == 1)
-    return committer_.request_shared(std::move(appended.needs), std::move(with), std::move(committed),
+  if (part.qos == 1)
+    return committer_.request_shared(std::move(part.needs), std::move(part.entries), std::move(committed),
                                      std::move(sharing));
-  committer_.request(std::move(appended.needs), std::move(with), std::move(committed),
-                     appended.qos == 0 ? commit::Sync::later : commit::Sync::awaited);
+  if (part.qos == 0 && !waits_far)
+    return committer_.request_shown(std::move(part.needs), std::move(part.entries), std::move(committed));
+  committer_.request(std::move(part.needs), std::move(part.entries), std::move(committed),
+                     part.qos == 0 ? commit::Sync::later : commit::Sync::awaited);
 }
 
 bool Tap::pass_on(event::Block block, const std::string& topic, const std::string& route,
                   std::move_only_function<void(Result<>)> done) {
-  std::vector<size_t> takers = match_(topic);
+  std::vector<size_t> takers = match(topic);
   if (takers.empty()) return false;
   PH_ASSERT(seen_, "a tap that passes events on knows what was taken");
   // Lines keep the positions of their file, which are bytes.
   const auto kind = block.id.last - block.id.first == 1 ? event::BlockKind::message : event::BlockKind::lines;
   const auto scope = [](const std::string& name) { return "t/" + name; };
   std::vector<size_t> had;  // at its ingress here
-  if (block.id.origin == self_ && block.kind == event::BlockKind::message) had = match_(block.topic);
+  if (block.id.origin == self_ && block.kind == event::BlockKind::message) had = match(block.topic);
   std::erase_if(takers, [&](size_t i) {
     return routes_[i].name == route || std::ranges::find(had, i) != had.end() ||
            seen_->unseen(scope(routes_[i].name), kind, block.id).empty();

@@ -18,6 +18,7 @@
 #include "base/elapsed_clock.h"
 #include "base/limits.h"
 #include "base/metrics.h"
+#include "base/slice_writer.h"
 #include "codec/event/block.h"
 #include "port/loop.h"
 #include "port/message_sink.h"
@@ -60,20 +61,19 @@ static_assert(all_declared<TapCounters>());
 class Tap {
  public:
   static constexpr size_t kMessageMax = limits::kFrameMax - 64 * 1024;  // with topic and properties
-  // returns indexes into routes; thread-safe
-  using Match = std::function<std::vector<size_t>(std::string_view topic)>;
+  // replaces `routes` by the indexes of those that take the topic; thread-safe
+  using Match = std::function<void(std::string_view topic, std::vector<size_t>& routes)>;
   /// `seen` is needed only for pass_on(). Without `filters`, the routes take all messages unchanged.
   Tap(NodeId self, std::vector<TapRoute> routes, Match match, port::Loop& loop, commit::Committer& committer,
       SeenEvents* seen = nullptr, EntryFilters* filters = nullptr);
   ~Tap();
 
-  bool matches(std::string_view topic) const { return !match_(topic).empty(); }
+  bool matches(std::string_view topic) const { return !match(topic).empty(); }
   /// See port::MessageTap.
-  void take(port::Message message, port::WriteBatch with, std::move_only_function<void(Result<>)> done);
-  void take_all(port::MessageRun run, const port::MessageTap::PartDone& done);
+  void take_run(const port::MessageRun& run, port::MessageTap::Progress progress);
   /// Returns the block that a route would store for a retained message now, without an identity; nullopt if the route
   /// does not take the topic, or if its filters drop the message.
-  std::optional<event::Block> block_of(size_t route, port::Message message) const;
+  std::optional<event::Block> block_of(size_t route, const port::Message& message) const;
 
   /// An event of `route` is published under `topic` on this node. All other routes that match the topic and do not have
   /// the event store it. `block` is the event as a message with its own topic. Returns false, without calling `done`,
@@ -81,8 +81,8 @@ class Tap {
   /// stored then, so retry.
   bool pass_on(event::Block block, const std::string& topic, const std::string& route,
                std::move_only_function<void(Result<>)> done);
-  /// Waits for the state that take() wrote under a far_key: varint number of routes, each: sized name, varint sequence.
-  /// Ignores routes that no longer exist, and sequences that a log never had.
+  /// Waits for the state that take_run() wrote under a far_key: varint number of routes, each: sized name, varint
+  /// sequence. Ignores routes that no longer exist, and sequences that a log never had.
   void resume_far(const std::string& waits_for, port::Task done);
 
   /// These records of a route are durable at the end of the path.
@@ -115,13 +115,13 @@ class Tap {
   void continue_far(FarWaits waits);
 
  private:
-  struct Appended;
-  Result<> admit(const port::Message& message, const port::Message::Publisher& publisher,
-                 std::span<const size_t> matching);
-  void append(port::Message& message, std::span<const size_t> matching, Appended& to);
-  void commit(Appended appended, port::Message::Publisher publisher, port::WriteBatch with,
-              std::move_only_function<void(Result<>)> done);
-  event::Block head_of(port::Message& message) const;
+  struct Part;
+  /// The result is valid until the next call.
+  const std::vector<size_t>& match(std::string_view topic) const;
+  Result<> admit(const port::MessageRun& run, size_t row, std::span<const size_t> matching, size_t part_bytes);
+  void append(const port::MessageRun& run, size_t row, std::span<const size_t> matching, Part& to);
+  void commit(Part part, const std::shared_ptr<port::MessageTap::Progress>& progress);
+  void describe(const port::MessageRun::Row& row, const port::MessageRun::Texts& texts, event::Block& block) const;
   /// Makes the message what the route stores. Returns false if the route drops it.
   bool filter(size_t route, event::Block& message, EntryFilters::Dropped& dropped) const;
   void forget_far(const std::string& route, uint64_t sequence, const std::shared_ptr<Waiting>& waiting,
@@ -134,6 +134,9 @@ class Tap {
   uint64_t next_number_ = 0;
   std::vector<TapRoute> routes_;
   Match match_;
+  mutable std::vector<size_t> matching_;
+  event::Block message_;  // of append(); its strings keep their capacity
+  SliceWriter records_;
   port::Loop& loop_;
   commit::Committer& committer_;
   SeenEvents* seen_;

@@ -23,8 +23,7 @@ class TapGate final : public port::MessageTap {
 
   // --- any thread
   bool matches(std::string_view topic) const override;
-  void take(port::Message message, port::WriteBatch with, std::move_only_function<void(Result<>)> done) override;
-  void take_all(port::MessageRun run, PartDone done) override;
+  void take_run(port::MessageRun run, Progress progress) override;
   void resume_far(std::string waits_for, port::Task done) override;
 
   // --- the event plane's loop
@@ -38,7 +37,7 @@ class TapGate final : public port::MessageTap {
 
  private:
   using Entry = std::move_only_function<void(Tap&)>;
-  void post(Entry entry);
+  void keep(const port::MessageRun& run, Progress progress);
 
   port::Loop& loop_;
   Snapshot<Tap::Match> match_;

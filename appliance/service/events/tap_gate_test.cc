@@ -33,8 +33,8 @@ class TapGateTest : public testing::Test {
   }
   /// `topics`: each is one letter.
   void open(const std::string& topics, bool far = false) {
-    const Tap::Match match = [topics](std::string_view t) {
-      return std::vector<size_t>(topics.find(t) == topics.npos ? 0 : 1);
+    const Tap::Match match = [topics](std::string_view t, std::vector<size_t>& routes) {
+      routes.assign(topics.find(t) == topics.npos ? 0 : 1, 0);
     };
     tap = std::make_unique<Tap>(
         NodeId{},

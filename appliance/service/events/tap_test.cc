@@ -34,15 +34,17 @@ class TapTest : public testing::Test {
         NodeId{},
         std::vector<TapRoute>{
             {.name = "r", .category = "c", .log = log.get(), .full = [] { return false; }, .far = far}},
-        [](std::string_view) { return std::vector<size_t>{0}; }, loop, committer);
+        [](std::string_view, std::vector<size_t>& routes) { routes = {0}; }, loop, committer);
+  }
+  void send(port::MessageRun::Row row, ByteView payload = {}) {
+    port::MessageRun run;
+    run.add(std::move(row), {.topic = "t", .payload = payload});
+    tap->take_run(run, {[this](size_t, size_t, const Result<>& r) { answered += r ? 1 : 0; }});
+    loop.run_posted();
   }
   void take(const std::string& far_key) {
-    port::Message m;
-    m.topic = "t";
-    m.qos = 2;
-    m.far_key = far_key;
-    tap->take(std::move(m), {}, [this](const Result<>& r) { answered += r ? 1 : 0; });
-    loop.run_posted();
+    send({.qos = 2,
+          .entries = std::make_shared<port::MessageRun::Entries>(port::MessageRun::Entries{.far_key = far_key})});
   }
   std::string waits_for(const std::string& key) { return store.get(key).value().value_or(""); }
   void resume(const std::string& waits_for) {
@@ -72,15 +74,8 @@ TEST_F(TapTest, what_waits_for_a_far_end_waits_on_after_a_restart) {
 
 TEST_F(TapTest, of_what_nobody_waits_for_only_so_much_is_kept_for_a_disk_that_does_not_take_it) {
   disk.hold();
-  const Slice payload(std::string(64 * 1024, 'x'));
-  auto send = [&](uint8_t qos) {
-    port::Message m;
-    m.topic = "t";
-    m.qos = qos;
-    m.payload = payload;
-    tap->take(std::move(m), {}, [this](const Result<>& r) { answered += r ? 1 : 0; });
-    loop.run_posted();
-  };
+  const std::string payload(64 * 1024, 'x');
+  auto send = [&](uint8_t qos) { TapTest::send({.qos = qos}, payload); };
   make_tap(false);
   for (int i = 0; i < 1000; ++i) send(0);
   const uint64_t shed = tap->counters().shed;
@@ -105,21 +100,22 @@ TEST_F(TapTest, each_message_of_a_run_gets_the_answer_that_it_would_get_alone) {
   for (int number = 0; number < 2 * 81; ++number) {
     Tap own(
         NodeId{}, {route("n", false, false), route("f", false, true), route("x", true, false)},
-        [](std::string_view topic) { return std::vector{ByteView("nfx").find(topic)}; }, loop, committer);
+        [](std::string_view topic, std::vector<size_t>& routes) { routes = {ByteView("nfx").find(topic)}; }, loop,
+        committer);
     port::MessageRun run;
-    if (number % 2 == 1) run.publisher.refused = std::make_shared<bool>(false);
+    const auto publisher = std::make_shared<port::Publisher>(port::Publisher{.repeats_all = number % 2 == 1});
     std::string topics, expected;
     for (int rest = number / 2; topics.size() < 4; rest /= 3) {
       topics += "nfx"[rest % 3];
-      run.messages.push_back({.topic = {topics.back()}, .qos = 1});
-      expected += (run.publisher.refused ? topics.contains('x') : topics.back() == 'x') ? '-' : topics.back();
+      run.add({.qos = 1, .publisher = publisher}, {.topic = ByteView(&topics.back(), 1)});
+      expected += (publisher->repeats_all ? topics.contains('x') : topics.back() == 'x') ? '-' : topics.back();
     }
     SCOPED_TRACE(topics);
     std::string answers = "ffff";  // until their paths end
     const uint64_t before = log->durable_events();
-    own.take_all(std::move(run), [&](size_t first, size_t count, bool stored) {
-      answers.replace(first, count, count, stored ? 'n' : '-');
-    });
+    own.take_run(run, {[&](size_t first, size_t count, const Result<>& stored) {
+                   answers.replace(first, count, count, stored ? 'n' : '-');
+                 }});
     loop.run_posted();
     EXPECT_EQ(answers, expected);
     own.far_reached("f", {0, log->durable_end()});
