@@ -106,9 +106,10 @@ def test_a_disk_that_another_program_fills_evicts_no_session(broker, end, size):
         sent[name] = publish(node, name, 100, size)
     ballast = node.data / "ballast"
     fill(ballast)
-    wait_until(lambda: "disk_full" in alarm_codes(node), 30, node.status)
+    # The store can notice the full disk before the broker does. A message that is accepted in between waits for space.
+    wait_until(lambda: ("disk_full", "mqtt") in {(one["code"], one["about"]) for one in node.status()["alarms"]}, 30, node.status)
     late = Session(node.mqtt_port, "late", clean=True, v=5)
-    wait_until(lambda: late.send_publish("kept", "x", 1, retain=True).expect("puback").reason == 0x97, 30)
+    assert late.send_publish("kept", "x", 1, retain=True).expect("puback").reason == 0x97
     wait_decision(node, "disk_full", client_id="late", topic="kept")
     if end:
         getattr(node, end)()
