@@ -19,6 +19,7 @@ enum class ReleaseFeature : uint8_t {
   session_eviction,
   retention_of_unconfirmed,
   context_in_limits,
+  compressed_write_copies,
 };
 
 struct ReleaseFeatureRow {
@@ -39,6 +40,8 @@ inline constexpr ReleaseFeatureRow kReleaseFeatures[] = {
      "on a nearly full disk, retain_age and retain_size also apply to the newest 1 GiB of unconfirmed chunks"},
     {ReleaseFeature::context_in_limits, DataLevel::v0_5_0,
      "retain_size and quota also count the context of stored events"},
+    {ReleaseFeature::compressed_write_copies, DataLevel::v0_6_0,
+     "the journal compresses its copies of small writes, which lowers flash wear"},
 };
 
 constexpr const ReleaseFeatureRow& feature_row(ReleaseFeature feature) {

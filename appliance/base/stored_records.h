@@ -90,6 +90,7 @@ inline constexpr Kind kKinds[] = {
     {"session_space", keys("n/session-space"), version(1), "0.5.0", skip, skip},
     {"key_set", keys("j/jwks"), kNoVersion, "0.2.0", skip, skip},
     {"write_copy", keys("w/"), version(1), "0.3.0", fail, fail},
+    {"write_copy_zstd", kInside, version(2), "0.6.0", fail, fail, compressed_write_copies},
     {"store_journal", kFile, version(1), "0.1.0", count, fail},
 
     // Events, wherever they are stored

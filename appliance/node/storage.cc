@@ -62,6 +62,7 @@ Result<> Storage::load_id(const std::string& directory) {
 
 void Storage::set_data_level(DataLevel level) {
   data_level_ = level;
+  deferred_->permit_compression(level_has(level, ReleaseFeature::compressed_write_copies));
   for (auto& [device, of_disk] : reserves_)
     of_disk->set_full_inode_reserve(level_has(level, ReleaseFeature::inode_reserve));
 }

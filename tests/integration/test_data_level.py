@@ -39,7 +39,7 @@ def test_a_directory_of_a_later_release_stays_unchanged(net):
 
 
 @pytest.mark.parametrize("level", [*LOWER, OLD])
-def test_a_start_raises_a_lower_level_and_only_the_rules_that_delete_data_wait_for_the_operator(net, level):
+def test_a_start_raises_a_lower_level_and_new_formats_and_rules_that_delete_data_wait_for_the_operator(net, level):
     far = net.receiver(category=[{"match": ["*"], "envelope": True}])
     relay = at_level(net.relay("relay", [far]), level)
     edge = net.edge("edge", [relay], routes=[{"name": "all", "to": ["next"]}])
@@ -49,7 +49,7 @@ def test_a_start_raises_a_lower_level_and_only_the_rules_that_delete_data_wait_f
     assert relay.restart().request("POST", "/upgrade/finalize", {"dry_run": True}).status == 400
     waiting, text = relay.status()["awaiting_finalize"], relay.command("status", "--config", relay.config_path).stdout
     since = {"0.4.0": ("1/32 of the inodes", "when inodes run short", "when disk space runs short", "sessions are evicted"),
-             "0.5.0": ("unconfirmed chunks", "also count the context")}
+             "0.5.0": ("unconfirmed chunks", "also count the context"), "0.6.0": ("compresses its copies",)}
     for release, rules in since.items():
         for words in rules:
             assert any(words in rule and rule in text for rule in waiting) == (level < release), words

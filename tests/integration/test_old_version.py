@@ -72,7 +72,7 @@ def test_the_data_of_both_programs_survive_a_rollback(net, program, old):
         site.fill(old)
         status = site.add(program)
         assert status["data_level"] == levels.OLD
-        assert status["awaiting_finalize"] == []
+        assert [one for one in status["awaiting_finalize"] if "compresses its copies" not in one] == []
         site.check(old)
 
 
@@ -85,7 +85,8 @@ def test_a_rollback_loses_nothing_of_a_directory_that_had_a_lower_level(net, pro
         after_rollback = site.add(old)["awaiting_finalize"]
         again = site.add(program)["awaiting_finalize"]
         assert any("unconfirmed chunks" in rule for rule in waiting)
-        assert set(waiting) <= set(after_rollback) & set(again), "a rollback is no consent to the rules that delete data"
+        rules = {one for one in waiting if "compresses its copies" not in one}  # a format, which the old program does not know
+        assert rules <= set(after_rollback) & set(again), "a rollback is no consent to the rules that delete data"
         site.check(old)
 
 

@@ -7,6 +7,10 @@
 namespace ph::commit {
 namespace {
 
+// A shorter copy fits into one page of the journal with the other entries of its sync, so it has nothing to gain.
+constexpr size_t kCompressedCopyMin = 2048;
+constexpr int kCopyLevel = -1;
+
 uint64_t memory_of(const WriteCopy& copy) {
   constexpr uint64_t kEntryBytes = 128;
   return kEntryBytes + copy.bytes.size();
@@ -65,6 +69,16 @@ void DeferredSyncs::group_ended() {
   if ((bytes_ > 0 || failing_) && !timer_->pending()) timer_->start(kCheckpointAfter, [this] { checkpoint(); });
 }
 
+void DeferredSyncs::permit_compression(bool permitted) {
+  if (compresses_.exchange(permitted) && !permitted) checkpoint(/*sync_store=*/true);
+}
+
+StreamCompressor* DeferredSyncs::compressor_for(const WriteCopy& copy) {
+  if (!compresses_ || copy.bytes.size() < kCompressedCopyMin) return nullptr;
+  if (!zstd_) zstd_ = StreamCompressor::make(CompressedFormat::zstd, kCopyLevel);
+  return zstd_.get();
+}
+
 bool DeferredSyncs::defer(const std::string& path, port::File& file, uint64_t offset, uint64_t end,
                           std::string last_write) {
   PH_ASSERT(offset > 0 && offset <= end, "the first bytes of a file are synced with its name");
@@ -106,7 +120,7 @@ void DeferredSyncs::commit(port::WriteBatch& entries, bool synced) {
   for (auto& [file, copy] : group_) {
     // Relative, so that a copy of the data directory restores its own files.
     const ByteView path = part_below(file->first, data_dir_);
-    entries.put(copy_key(copy.number), encode_copy(path, file->second.identity, copy));
+    entries.put(copy_key(copy.number), encode_copy(path, file->second.identity, copy, compressor_for(copy)));
     file->second.copies.push_back(std::move(copy));
   }
   group_.clear();

@@ -22,7 +22,7 @@ namespace ph::commit {
 
 class DeferredSyncs {
  public:
-  static constexpr uint64_t kAppendMax = 32 << 10;  // about the bytes that the sync of a growing file writes
+  static constexpr uint64_t kAppendMax = WriteCopy::kBytesMax;
   static constexpr uint64_t kCheckpointBytes = 512 << 10;
   static constexpr uint64_t kBytesMax = 2 * kCheckpointBytes;
   static constexpr size_t kFilesMax = 128;  // each has a descriptor
@@ -39,6 +39,8 @@ class DeferredSyncs {
   void checkpoint(bool sync_store = false);
   /// Schedules the checkpoint of the latest group.
   void group_ended();
+  /// Permits or forbids compressed copies, which the previous release cannot read. Forbidding removes the present ones.
+  void permit_compression(bool permitted);
 
   // --- disk thread
   /// Takes over the sync of [offset, end), which the present group has appended to committed bytes of `file`. Returns
@@ -62,6 +64,7 @@ class DeferredSyncs {
   using ByPath = std::map<std::string, Unsynced>;
 
   Result<ByPath::iterator> track(const std::string& path, port::File& file, uint64_t offset);
+  StreamCompressor* compressor_for(const WriteCopy& copy);
   Result<> sync(const std::vector<ByPath::iterator>& some);
   Result<> sync_all(bool sync_store);
   Result<> remove_copies(bool synced);
@@ -74,8 +77,10 @@ class DeferredSyncs {
   std::unique_ptr<port::Timer> timer_;
   std::atomic<bool> failing_ = false;  // the latest checkpoint
   std::atomic<uint64_t> bytes_ = 0;    // memory of all copies
+  std::atomic<bool> compresses_ = false;
 
   // Disk thread.
+  std::unique_ptr<StreamCompressor> zstd_;  // made when it is first needed
   ByPath unsynced_;
   std::vector<std::pair<ByPath::iterator, WriteCopy>> group_;
   port::WriteBatch removals_;

@@ -79,6 +79,32 @@ TEST_F(Deferring, an_awaited_append_costs_one_sync_and_survives_a_power_cut) {
   EXPECT_EQ(store.size(), 1U);
 }
 
+TEST_F(Deferring, a_long_copy_is_compressed_only_while_that_is_permitted) {
+  const auto largest_copy = [this] {
+    size_t largest = 0;
+    EXPECT_TRUE(store.scan(port::kTransientKeys, [&](ByteView, ByteView value) {
+      largest = std::max(largest, value.size());
+      return true;
+    }));
+    return largest;
+  };
+  const std::string first(DeferredSyncs::kAppendMax, 'a'), second(5000, 'b');
+  deferred.permit_compression(true);
+  append(first);
+  EXPECT_GT(largest_copy(), 0U);
+  EXPECT_LT(largest_copy(), 200U);
+  deferred.permit_compression(false);
+  loop.advance(1ms);
+  EXPECT_EQ(largest_copy(), 0U) << "the previous release can start again";
+  append(second);
+  EXPECT_GT(largest_copy(), second.size());
+  deferred.permit_compression(true);
+  append(first);
+  append("end");
+  EXPECT_EQ(on_disk(), "head " + first);
+  EXPECT_EQ(restored(log.path), "head " + first + second + first + "end");
+}
+
 TEST_F(Deferring, a_file_outside_of_the_data_directory_is_synced_itself) {
   log.path = "/data-events/a";
   files.append(log.path, "head ");

@@ -12,6 +12,7 @@ namespace {
 
 static_assert(port::kTransientKeys == stored::prefix("write_copy"), "the store treats these keys apart");
 constexpr char kWriteCopyVersion = stored::version("write_copy");
+constexpr char kCompressedCopyVersion = stored::version("write_copy_zstd");
 constexpr uint64_t kAnchorBytes = 64;
 constexpr uint64_t kWaitingBytesMax = 4 << 20;  // of the copies whose files cannot be reached; the oldest are dropped
 constexpr ErrorCode kUnknownCopy{"commit.unknown_copy"};
@@ -24,19 +25,28 @@ struct StoredFile {
 };
 
 /// Adds an entry to its file. The files stay in the order of their first entries, because the bytes of one can be the
-/// anchor of a later one. Returns false if the entry cannot be decoded.
-bool add_stored(ByteView key, ByteView value, std::vector<StoredFile>& all) {
+/// anchor of a later one. Errors: commit.unknown_copy.
+Result<> add_stored(const std::string& data_dir, ByteView key, ByteView value, std::vector<StoredFile>& all) {
   Reader in(value);
-  if (key.size() != port::kTransientKeys.size() + 8 || in.fixed<char>() != kWriteCopyVersion) return false;
+  const auto version = in.fixed<char>();
+  const bool known = version == kWriteCopyVersion || version == kCompressedCopyVersion;
   const ByteView path = in.sized();
   const FileIdentity identity{in.varint(), static_cast<int64_t>(in.varint()), in.varint(), in.fixed<uint32_t>()};
   const uint64_t offset = in.varint();
-  if (!in.ok()) return false;
+  if (!known || !in.ok() || key.size() != port::kTransientKeys.size() + 8)
+    return stored::refuse("write_copy", kUnknownCopy,
+                          data_dir + ": the store has unsynced writes of a newer posthouse");
+  Result<std::string> bytes =
+      version == kWriteCopyVersion
+          ? std::string(in.rest())
+          : StreamDecompressor::make(CompressedFormat::zstd)->all(in.rest(), WriteCopy::kBytesMax);
+  if (!bytes)
+    return stored::refuse("write_copy_zstd", kUnknownCopy, data_dir + ": an unsynced write in the store is damaged");
   auto file = std::ranges::find_if(all, [&](const StoredFile& f) { return f.identity == identity && f.path == path; });
   if (file == all.end()) file = all.insert(file, {std::string(path), identity, {}});
-  file->copies.push_back({load_key(key.data() + port::kTransientKeys.size()), offset, std::string(in.rest())});
+  file->copies.push_back({load_key(key.data() + port::kTransientKeys.size()), offset, std::move(*bytes)});
   file->stored_bytes += value.size();
-  return true;
+  return {};
 }
 
 Result<bool> is_at(port::Files& files, const std::string& path, const FileIdentity& identity) {
@@ -103,14 +113,17 @@ std::string copy_key(uint64_t number) {
   return key;
 }
 
-std::string encode_copy(ByteView path, const FileIdentity& file, const WriteCopy& copy) {
-  std::string out(1, kWriteCopyVersion);
+std::string encode_copy(ByteView path, const FileIdentity& file, const WriteCopy& copy, StreamCompressor* zstd) {
+  std::string out(1, zstd ? kCompressedCopyVersion : kWriteCopyVersion);
   put_sized(out, path);
   for (const uint64_t number : {file.inode, static_cast<uint64_t>(file.birth_ns), file.anchor_end})
     put_varint(out, number);
   put_fixed(out, file.anchor_crc);
   put_varint(out, copy.offset);
-  out += copy.bytes;
+  if (zstd)
+    zstd->append(copy.bytes, /*last=*/true, out);
+  else
+    out += copy.bytes;
   return out;
 }
 
@@ -128,12 +141,12 @@ Result<> write_again(port::File& file, const std::vector<WriteCopy>& copies) {
 Result<uint64_t> restore_files(port::Files& files, port::KeyedStore& store, const std::string& data_dir,
                                ByteView below) {
   std::vector<StoredFile> all;
-  bool known = true;
-  PH_TRY(store.scan(port::kTransientKeys,
-                    [&](ByteView key, ByteView value) { return known = add_stored(key, value, all); }));
-  if (!known)
-    return stored::refuse("write_copy", kUnknownCopy,
-                          data_dir + ": the store has unsynced writes of a newer posthouse");
+  Result<> decoded;
+  PH_TRY(store.scan(port::kTransientKeys, [&](ByteView key, ByteView value) {
+    decoded = add_stored(data_dir, key, value, all);
+    return decoded.has_value();
+  }));
+  PH_TRY(decoded);
   uint64_t next = 0, later_bytes = 0;
   for (const StoredFile& stored : all) later_bytes += stored.stored_bytes;
   port::WriteBatch removals;
@@ -160,7 +173,8 @@ Result<uint64_t> restore_files(port::Files& files, port::KeyedStore& store, cons
 void salvage_files(port::Files& files, const std::map<std::string, std::string>& entries, const std::string& data_dir) {
   std::vector<StoredFile> all;
   for (const auto& [key, value] : entries)
-    if (!add_stored(key, value, all)) log_warn("file_not_restored", {{"error", kUnknownCopy.name()}});
+    if (const Result<> decoded = add_stored(data_dir, key, value, all); !decoded)
+      log_warn("file_not_restored", {{"error", decoded.error().to_string()}});
   for (const StoredFile& stored : all)
     if (const Result<> restored = restore_file(files, data_dir, stored); !restored)
       log_warn("file_not_restored", {{"error", restored.error().to_string()}});

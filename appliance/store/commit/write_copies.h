@@ -2,8 +2,8 @@
 // writes them to the file again, before any other code reads it.
 //
 // Store entry w/<u64 key number>; integers are varints unless noted:
-//   u8 version 1; sized path, relative if it is below the data directory; inode; birth time; end of the anchor;
-//   u32 CRC-32C of the anchor; offset; the bytes
+//   u8 version; sized path, relative if it is below the data directory; inode; birth time; end of the anchor;
+//   u32 CRC-32C of the anchor; offset; the bytes: plain in version 1, and as a zstd frame in version 2
 //
 // The anchor is the last 64 bytes before the first unsynced append. It identifies the file on a copy of the disk, where
 // the inode differs. A file with another inode and another anchor has replaced the original, and stays unchanged.
@@ -13,6 +13,7 @@
 #include <map>
 #include <string>
 
+#include "base/compression.h"
 #include "port/files.h"
 #include "port/keyed_store.h"
 
@@ -29,6 +30,8 @@ struct FileIdentity {
 };
 
 struct WriteCopy {
+  static constexpr uint64_t kBytesMax = 32 << 10;  // about the bytes that the sync of a growing file writes
+
   uint64_t number = 0;
   uint64_t offset = 0;
   std::string bytes;
@@ -40,7 +43,8 @@ Result<FileIdentity> identify(port::File& file, uint64_t anchor_end);
 Result<std::string> read_exactly(port::File& file, uint64_t offset, uint64_t size);
 
 std::string copy_key(uint64_t number);
-std::string encode_copy(ByteView path, const FileIdentity& file, const WriteCopy& copy);
+/// `zstd` is null for version 1.
+std::string encode_copy(ByteView path, const FileIdentity& file, const WriteCopy& copy, StreamCompressor* zstd);
 
 /// Writes the copies to their file, without a sync. Ends where another program has truncated it, and leaves no hole.
 Result<> write_again(port::File& file, const std::vector<WriteCopy>& copies);
