@@ -151,7 +151,7 @@ struct RunsReceiver : port::TallySink {
                               .packed = packed_of(blocks),
                               .spare = setup.spare};
     intake->attach(key_of(sender), senders[sender]);
-    EXPECT_TRUE(intake->take(key_of(sender), "shop", events, 1, senders[sender], false));
+    EXPECT_TRUE(intake->take(key_of(sender), "shop", events, 1, senders[sender], {}));
   }
   void settle() {
     for (int i = 0; i < 5; ++i) loop.advance(std::chrono::milliseconds(50));

@@ -66,7 +66,7 @@ struct Intake::Arrival {
   PlacedEvents placed;
   std::shared_ptr<IntakeClient> client;  // alive until consumed() was called
   uint64_t frame_bytes = 0;
-  bool may_wait = false;   // for a shared sync
+  Duration sync_wait{};    // for a shared sync
   bool wants_far = false;  // also if its path ends here
   link::Range whole;
   std::vector<link::Range> fresh;
@@ -148,7 +148,7 @@ bool Intake::check_resumed(const link::StreamKey& key, const link::Events& event
 }
 
 bool Intake::take(const link::StreamKey& key, const std::string& peer_site, const link::Events& events,
-                  uint64_t frame_bytes, const std::shared_ptr<IntakeClient>& client, bool may_wait) {
+                  uint64_t frame_bytes, const std::shared_ptr<IntakeClient>& client, Duration sync_wait) {
   if (!open_to(key, events, client)) {
     client->consumed(frame_bytes);
     return true;
@@ -158,7 +158,7 @@ bool Intake::take(const link::StreamKey& key, const std::string& peer_site, cons
   arrival->placed.peer_site = peer_site;
   arrival->client = client;
   arrival->frame_bytes = frame_bytes;
-  arrival->may_wait = may_wait;
+  arrival->sync_wait = sync_wait;
 
   // events.packed is shared by everything below until the commit.
   if (!for_each_block(events.packed, events.first, events.last, [](uint64_t, uint64_t, const Slice&) {})) {
@@ -240,12 +240,12 @@ bool Intake::enter(const std::shared_ptr<Arrival>& arrival, const link::Events& 
   if (options_.seen) options_.seen->put(placed.marks, placed.entries);
   if (!placed.filtered.empty()) arrival->filtered = options_.filters->count(std::move(placed.filtered), placed.entries);
   // The origin of a far event waits for each hop.
-  const bool awaited = !arrival->may_wait || placed.sync_first || (placed.wants_far && !placed.spare);
+  const bool awaited = placed.sync_first || (placed.wants_far && !placed.spare);
   committer_.request_shared(placed.needs, std::move(placed.entries),
                             [this, alive = alive_, arrival](const Result<>& outcome) {
                               if (*alive) committed(arrival, outcome);
                             },
-                            {.wait_max = awaited ? Duration() : Duration::max()});
+                            {.wait_max = awaited ? Duration() : arrival->sync_wait});
   return true;
 }
 

@@ -71,10 +71,10 @@ class Intake : public commit::Participant {
   /// been rolled back to a time before it used the stream. Call it before the frame is taken or staged.
   bool check_resumed(const link::StreamKey& key, const link::Events& events);
   /// Processes an EVENTS frame of `frame_bytes`, whose `packed` owns its uncompressed bytes. Returns false if the frame
-  /// exceeds a limit (too many holes); the session must then end. `may_wait`: a later acknowledgement would not hold up
-  /// the sender.
+  /// exceeds a limit (too many holes); the session must then end. `sync_wait`: so long may the acknowledgement wait for
+  /// a shared sync.
   bool take(const link::StreamKey& key, const std::string& peer_site, const link::Events& events, uint64_t frame_bytes,
-            const std::shared_ptr<IntakeClient>& client, bool may_wait);
+            const std::shared_ptr<IntakeClient>& client, Duration sync_wait);
   /// Handles CLOSE from one session. Deletes the stream and returns true when all of its sessions have sent CLOSE or
   /// ended. Until then, events that were taken back from another connection by HOLD, or sent again because that
   /// connection did not respond, may still arrive and must be recognized as duplicates.

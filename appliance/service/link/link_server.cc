@@ -27,6 +27,9 @@ constexpr size_t kTurnBytes = 1024UL * 1024;  // of decompressed frames; then ot
 constexpr unsigned kReassureSeconds = 5;
 // A sender with a backlog fills its batches, which have at least 4 KiB, up to the last end of a line.
 constexpr size_t kBacklogFrameBytes = size_t{3} * 1024;
+// So does a busy sender of live messages, with a frame in each 2 ms. Only a large frame is worth a sync of its own.
+constexpr size_t kLargeFrameBytes = size_t{32} * 1024;
+constexpr Duration kBusySyncWait = 8ms;
 
 constexpr Duration kPingEvery = 30s;     // at most, by an idle sender with a shorter heartbeat or without one
 constexpr Duration kOverdueAfter = 15s;  // after its heartbeat
@@ -37,6 +40,12 @@ size_t size_of(const link::Resumed::Stream& s) {
                  3 * kVarint * s.staged.size();
   for (const link::Reject& r : s.rejects) bytes += 3 * kVarint + r.reason.size();
   return bytes;
+}
+
+/// Returns how long the acknowledgement of a frame may wait for a shared sync without holding up its sender.
+Duration sync_wait(const link::ReceiverMemory::Account& sender, size_t frame_bytes) {
+  if (frame_bytes >= kLargeFrameBytes) return {};
+  return sender.busy() || frame_bytes >= kBacklogFrameBytes ? kBusySyncWait : Duration::max();
 }
 
 }  // namespace
@@ -403,9 +412,8 @@ class LinkServer::Session : public port::ConnectionHandler,
 
   bool take(const link::Events& events, size_t bytes) {
     const link::StreamKey stream = key(events.stream);
-    const bool has_backlog = account_.busy() || bytes >= kBacklogFrameBytes;
     if (events.attempt == 0)
-      return server_.intake_.take(stream, hello_.site, events, bytes, shared_from_this(), !has_backlog);
+      return server_.intake_.take(stream, hello_.site, events, bytes, shared_from_this(), sync_wait(account_, bytes));
     return server_.staging_ && server_.staging_->stage(stream, hello_.site, events, bytes, shared_from_this());
   }
 

@@ -176,7 +176,7 @@ bool Staging::stage(const link::StreamKey& key, const std::string& peer_site, co
                     uint64_t frame_bytes, const std::shared_ptr<IntakeClient>& client) {
   // If all events are stored already, the intake acknowledges them.
   if (intake_.has(key, events.first, events.last))
-    return intake_.take(key, peer_site, events, frame_bytes, client, /*may_wait=*/false);
+    return intake_.take(key, peer_site, events, frame_bytes, client, /*sync_wait=*/{});
   if (!intake_.open_to(key, events, client)) {
     client->consumed(frame_bytes);
     return true;

@@ -110,7 +110,7 @@ struct StagingTest : testing::Test {
     block.piece = piece;
     block.events = count_newlines(text);
     block.payload = Slice(std::string(text));
-    EXPECT_TRUE(intake->take(kKey, "ams", of(block, 0, first, last), 100, client, false));
+    EXPECT_TRUE(intake->take(kKey, "ams", of(block, 0, first, last), 100, client, {}));
     settle();
   }
   void decide(std::vector<uint64_t> publish, std::vector<uint64_t> discard) {
@@ -315,11 +315,11 @@ TEST_F(StagingTest, a_decision_names_what_is_here_beside_what_is_not) {
 TEST_F(StagingTest, what_was_taken_back_is_still_refused_when_another_connection_has_closed_the_stream) {
   auto other = std::make_shared<StagingClient>();
   for (auto& each : {client, other}) {
-    EXPECT_TRUE(intake->take(kKey, "ams", events(0, each == client ? 0 : 4, "one\n"), 100, each, false));
+    EXPECT_TRUE(intake->take(kKey, "ams", events(0, each == client ? 0 : 4, "one\n"), 100, each, {}));
     settle();
   }
   files.capacity = files.used();
-  EXPECT_TRUE(intake->take(kKey, "ams", events(0, 8, "two\n"), 100, client, false));
+  EXPECT_TRUE(intake->take(kKey, "ams", events(0, 8, "two\n"), 100, client, {}));
   settle();
   ASSERT_EQ(client->holds.size(), 1u);
   ASSERT_EQ(other->holds.size(), 1u) << "everybody is told";
@@ -328,7 +328,7 @@ TEST_F(StagingTest, what_was_taken_back_is_still_refused_when_another_connection
   ASSERT_EQ(other->releases, 1);
   EXPECT_FALSE(intake->close(kKey, client));
   other->bytes = 0;
-  EXPECT_TRUE(intake->take(kKey, "ams", events(0, 8, "two\n"), 100, other, false));
+  EXPECT_TRUE(intake->take(kKey, "ams", events(0, 8, "two\n"), 100, other, {}));
   EXPECT_TRUE(staging->stage(kKey, "ams", events(3, 12, "three\n"), 100, other));
   settle();
   EXPECT_EQ(lines(), "one\none\n");
@@ -341,7 +341,7 @@ TEST_F(StagingTest, what_was_taken_back_is_still_refused_when_another_connection
 
 TEST_F(StagingTest, a_stream_whose_other_connection_never_closes_it_goes_when_that_has_gone) {
   auto other = std::make_shared<StagingClient>();
-  EXPECT_TRUE(intake->take(kKey, "ams", events(0, 0, "one\n"), 100, client, false));
+  EXPECT_TRUE(intake->take(kKey, "ams", events(0, 0, "one\n"), 100, client, {}));
   settle();
   intake->attach(kKey, other);
   EXPECT_FALSE(intake->close(kKey, client));
@@ -356,7 +356,7 @@ TEST_F(StagingTest, a_stream_whose_other_connection_never_closes_it_goes_when_th
 
 TEST_F(StagingTest, a_stream_whose_other_connection_never_closes_it_goes_after_a_day) {
   auto other = std::make_shared<StagingClient>();
-  for (auto& each : {client, other}) EXPECT_TRUE(intake->take(kKey, "ams", events(0, 0, "one\n"), 100, each, false));
+  for (auto& each : {client, other}) EXPECT_TRUE(intake->take(kKey, "ams", events(0, 0, "one\n"), 100, each, {}));
   settle();
   EXPECT_FALSE(intake->close(kKey, client));
   for (int hour = 0; hour < 23; ++hour) loop.advance(std::chrono::hours(1));
@@ -368,10 +368,10 @@ TEST_F(StagingTest, a_stream_whose_other_connection_never_closes_it_goes_after_a
 
 TEST_F(StagingTest, a_stream_that_goes_on_after_a_close_is_not_forgotten) {
   auto other = std::make_shared<StagingClient>();
-  for (auto& each : {client, other}) EXPECT_TRUE(intake->take(kKey, "ams", events(0, 0, "one\n"), 100, each, false));
+  for (auto& each : {client, other}) EXPECT_TRUE(intake->take(kKey, "ams", events(0, 0, "one\n"), 100, each, {}));
   settle();
   EXPECT_FALSE(intake->close(kKey, client));
-  EXPECT_TRUE(intake->take(kKey, "ams", events(0, 4, "two\n"), 100, other, false));
+  EXPECT_TRUE(intake->take(kKey, "ams", events(0, 4, "two\n"), 100, other, {}));
   for (int hour = 0; hour < 48; ++hour) loop.advance(std::chrono::hours(1));
   EXPECT_TRUE(intake->has(kKey, 0, 8));
 }
