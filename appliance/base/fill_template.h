@@ -13,18 +13,25 @@ struct TemplateWord {
   std::string_view value;
 };
 
-/// Replaces each word by its value, which write(out, value) appends. A word inside a value is not replaced.
+/// Appends the text to `out`, but calls write(TemplateWord) in the place of each word. A word inside a value is not
+/// replaced.
+void append_template(auto& out, std::string_view text, std::initializer_list<TemplateWord> words, const auto& write) {
+  while (!text.empty()) {
+    const auto* const found =
+        std::ranges::find_if(words, [text](const auto& one) { return text.starts_with(one.word); });
+    const std::string_view part = found == words.end() ? text.substr(0, text.find('{', 1)) : found->word;
+    if (found == words.end())
+      out.append(part);
+    else
+      write(*found);
+    text.remove_prefix(part.size());
+  }
+}
+
+/// Replaces each word by its value, which write(out, value) appends.
 std::string fill_template(std::string_view text, std::initializer_list<TemplateWord> words, const auto& write) {
   std::string out;
-  while (!text.empty()) {
-    const auto begins = [text](const TemplateWord& one) { return text.starts_with(one.word); };
-    const auto* const found = text.front() == '{' ? std::ranges::find_if(words, begins) : words.end();
-    if (found == words.end())
-      out.push_back(text.front());
-    else
-      write(out, found->value);
-    text.remove_prefix(found == words.end() ? 1 : found->word.size());
-  }
+  append_template(out, text, words, [&](const TemplateWord& found) { write(out, found.value); });
   return out;
 }
 

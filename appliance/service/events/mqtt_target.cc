@@ -25,24 +25,14 @@ namespace {
 constexpr size_t kMqttBatchBytes = 64UL * 1024;
 constexpr size_t kMqttSettlingMax = 8;
 
-/// Appends the filled template. Unlike fill_template() it needs no new string, because it runs for each message.
 void append_topic(std::string& out, std::string_view text, std::initializer_list<TemplateWord> words) {
-  while (!text.empty()) {
-    const auto* const found =
-        std::ranges::find_if(words, [text](const auto& one) { return text.starts_with(one.word); });
-    if (found == words.end()) {
-      const std::string_view plain = text.substr(0, text.find('{', 1));
-      out.append(plain);
-      text.remove_prefix(plain.size());
-      continue;
-    }
+  append_template(out, text, words, [&out](const TemplateWord& found) {
     // A certificate for "shop-18/door" must not reach the topics of shop-18.
-    const bool is_sender = found->word == "{sender}";
-    out.append(found->value);
-    for (char& c : std::span(out).last(found->value.size()))
+    const bool is_sender = found.word == "{sender}";
+    out.append(found.value);
+    for (char& c : std::span(out).last(found.value.size()))
       if (c == '+' || c == '#' || c == '\0' || (is_sender && (c == '/' || c == '{'))) c = '_';
-    text.remove_prefix(found->word.size());
-  }
+  });
 }
 
 /// Returns `text` as an empty string, with its memory unless that has an unusual size.

@@ -6,6 +6,7 @@
 #include <ranges>
 #include <utility>
 
+#include "base/fill_template.h"
 #include "base/name.h"
 #include "base/result.h"
 #include "codec/mqtt/text.h"
@@ -28,13 +29,7 @@ bool matches_for_node(const std::string& filter, std::string_view name, std::str
   if (!filter.contains(kNode)) return mqtt::matches(filter, topic);
   if (!is_name(name)) return false;
   fmt::memory_buffer filled;  // on the stack, because this runs for each message
-  std::string_view rest = filter;
-  for (size_t at = rest.find(kNode); at != rest.npos; at = rest.find(kNode)) {
-    filled.append(rest.substr(0, at));
-    filled.append(name);
-    rest.remove_prefix(at + kNode.size());
-  }
-  filled.append(rest);
+  append_template(filled, filter, {{kNode, name}}, [&](const TemplateWord& found) { filled.append(found.value); });
   return mqtt::matches({filled.data(), filled.size()}, topic);
 }
 
