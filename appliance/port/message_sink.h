@@ -176,7 +176,8 @@ class MessageSink {
   /// that is not on the list.
   virtual void publish(Message message, std::move_only_function<void(Result<>)> done) = 0;
   /// Does the same for one or more messages, with one answer for all: the ascending indexes of the refused ones. A sink
-  /// on another thread overrides it, so that the messages cross threads together.
+  /// on another thread overrides it, so that the messages cross threads together. `done` may run on that thread, so
+  /// that the caller can decide whether the answer is worth a wake-up.
   using Refused = std::vector<size_t>;
   virtual void publish_all(std::span<const Message> messages, std::move_only_function<void(Refused)> done);
   /// Returns the sessions of gateways (commands.h); null: the sink has none.

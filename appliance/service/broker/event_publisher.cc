@@ -38,8 +38,11 @@ void EventPublisher::settled(StreamId stream, uint64_t upto) {
 
 void EventPublisher::publish(const port::Message& message, std::move_only_function<void(Result<>)> done) {
   Result<PublishedEvent> event = admit(message);
-  if (event) return hand_over({std::move(*event)}, [then = std::move(done)]() mutable { then({}); });
-  event_loop_->post([then = std::move(done), why = std::move(event).error()]() mutable { then(std::unexpected(why)); });
+  auto answer = [loop = event_loop_, then = std::move(done)](Result<> outcome) mutable {
+    loop->post([last = std::move(then), result = std::move(outcome)]() mutable { last(std::move(result)); });
+  };
+  if (!event) return answer(std::unexpected(std::move(event).error()));
+  hand_over({std::move(*event)}, [then = std::move(answer)]() mutable { then({}); });
 }
 
 void EventPublisher::publish_all(std::span<const port::Message> messages, std::move_only_function<void(Refused)> done) {
@@ -56,13 +59,13 @@ void EventPublisher::publish_all(std::span<const port::Message> messages, std::m
             [then = std::move(done), list = std::move(refused)]() mutable { then(std::move(list)); });
 }
 
-/// Publishes the events on their worker. `done` runs on the event loop when every session has them.
+/// Publishes the events on their worker. `done` runs on any thread when every session has them.
 void EventPublisher::hand_over(std::vector<PublishedEvent> events, port::Task done) {
   if (events.empty()) return event_loop_->post(std::move(done));  // the worker may be the reason for their refusal
-  worker_.context().loop.post([&worker = worker_, &links = links_, loop = event_loop_, list = std::move(events),
-                               then = std::move(done)]() mutable {
-    publish_events(worker, list, links, [loop, last = std::move(then)]() mutable { loop->post(std::move(last)); });
-  });
+  worker_.context().loop.post(
+      [&worker = worker_, &links = links_, list = std::move(events), then = std::move(done)]() mutable {
+        publish_events(worker, list, links, std::move(then));
+      });
 }
 
 /// Returns the message as the workers take it. Errors: those of publish().

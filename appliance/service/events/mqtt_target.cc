@@ -119,7 +119,13 @@ void MqttTarget::start() {
   pump_.start();
 }
 
+void MqttTarget::finish() {
+  phase_ = std::max(phase_, Phase::finishing);
+  pump_.soon();
+}
+
 void MqttTarget::stop() {
+  ask_answer();  // the cursor then passes a batch that the broker has completed
   phase_ = Phase::stopped;
   settle_published();
   retry_->cancel();
@@ -131,13 +137,19 @@ uint64_t MqttTarget::id() const {
 }
 
 void MqttTarget::pump() {
-  if (phase_ != Phase::running || batch_ || cursor_.settling >= kMqttSettlingMax) return;
-  batch_ = port::batch_of(source_.next(kMqttBatchBytes));
-  if (!batch_) return;
+  if (slice_.answer) return ask_answer();  // which ends the batch, and runs this again
+  if (phase_ == Phase::stopped || batch_ || cursor_.settling >= kMqttSettlingMax || !has_more()) return;
+  batch_ = std::exchange(upcoming_, std::nullopt);
   if (!sink_.remembers() || cursor_.begun == batch_->stream) return publish_batch();
   settle_published();
   cursor_.begun = batch_->stream;
   settle({batch_->stream, batch_->first}, [this] { publish_batch(); });
+}
+
+/// Returns true if a further batch waits. Otherwise the source reports the next one, which runs pump().
+bool MqttTarget::has_more() {
+  if (!upcoming_ && phase_ == Phase::running) upcoming_ = port::batch_of(source_.next(kMqttBatchBytes));
+  return upcoming_.has_value();
 }
 
 void MqttTarget::publish_batch() {
@@ -328,7 +340,7 @@ void MqttTarget::next_slice() {
 }
 
 void MqttTarget::send_slice() {
-  if (slice_.size() == 0 && passing_.empty()) return batch_published();
+  if (slice_.size() == 0 && passing_.waiting.empty()) return batch_published();
   pass_on_slice();
 }
 
@@ -410,25 +422,25 @@ void MqttTarget::pass_on(const Piece& piece, event::EventId id, const Slice& pay
   one.events = 1;
   if (one.kind == event::BlockKind::lines) one.qos = 1;
   one.payload = payload;
-  passing_.push_back({std::move(one), piece.topic});
+  passing_.waiting.push_back({std::move(one), piece.topic});
 }
 
 /// Offers the slice to the node's own routes first, durably. The events are then complete whenever the cursor is
 /// committed, and events that a full spool refuses are not delivered twice here.
 void MqttTarget::pass_on_slice() {
-  if (passing_.empty()) return publish_slice();
-  std::vector<PassedOn> now = std::exchange(passing_, {});
-  outstanding_ = now.size();
+  if (passing_.waiting.empty()) return publish_slice();
+  std::vector<PassedOn> now = std::exchange(passing_.waiting, {});
+  passing_.outstanding = now.size();
   for (PassedOn& p : now) {
-    if (!passing_.empty()) {  // a full route has refused an earlier message, which this one must not overtake
-      passing_.push_back(std::move(p));
+    if (!passing_.waiting.empty()) {  // a full route has refused an earlier message, which this one must not overtake
+      passing_.waiting.push_back(std::move(p));
       passed_on();
       continue;
     }
     auto again = std::make_shared<PassedOn>(p);
     const bool taken = tap_->pass_on(std::move(p.block), p.topic, source_.route(),
                                      guarded(alive_, [this, again](const Result<>& outcome) {
-                                       if (!outcome) passing_.push_back(std::move(*again));
+                                       if (!outcome) passing_.waiting.push_back(std::move(*again));
                                        passed_on();
                                      }));
     if (!taken) passed_on();
@@ -436,8 +448,8 @@ void MqttTarget::pass_on_slice() {
 }
 
 void MqttTarget::passed_on() {
-  if (--outstanding_ > 0 || phase_ == Phase::stopped) return;
-  if (passing_.empty()) return publish_slice();
+  if (--passing_.outstanding > 0 || phase_ == Phase::stopped) return;
+  if (passing_.waiting.empty()) return publish_slice();
   wait_and([this] { pass_on_slice(); });
 }
 
@@ -454,8 +466,21 @@ void MqttTarget::publish_slice() {
   const Duration waited = now - std::exchange(slice_.aged_at, now);
   for (port::Message& message : slice_.messages())
     if (message.retain || message.expiry_seconds_plus_one != 0) message.age += waited;
-  sink_.publish_all(slice_.messages(),
-                    guarded(alive_, [this](const std::vector<size_t>& refused) { answered(refused); }));
+  using Refused = port::MessageSink::Refused;
+  const auto answer = std::make_shared<LazyAnswer<Refused>>(
+      loop_, guarded(alive_, [this](const Refused& refused) { answered(refused); }));
+  slice_.answer = answer;
+  // Only the next messages and the cursor need the answer. The loop wakes for each of them anyway.
+  const bool is_last = !piece_.open && reading_.position == batch_->last;
+  if (is_last && phase_ == Phase::running && follows_shared_sync() && !has_more())
+    follow_sync();
+  else
+    ask_answer();
+  sink_.publish_all(slice_.messages(), [answer](Refused refused) { answer->give(std::move(refused)); });
+}
+
+void MqttTarget::ask_answer() {
+  if (const auto answer = std::exchange(slice_.answer, nullptr)) answer->ask();
 }
 
 void MqttTarget::answered(const std::vector<size_t>& refused) {
@@ -465,20 +490,34 @@ void MqttTarget::answered(const std::vector<size_t>& refused) {
   wait_and([this] { publish_slice(); });
 }
 
+bool MqttTarget::follows_shared_sync() const {
+  return committer != nullptr && sink_.remembers() && source_.syncs_before_release();
+}
+
 /// A link brings a message every 10 ms, and their acknowledgements wait for one shared sync. A cursor behind each
 /// message would cost two searches in the store, a write, and a far acknowledgement that wakes the sender. So one
 /// cursor follows that sync. The sender has its own copies until then, and loses no time.
+void MqttTarget::follow_sync() {
+  if (std::exchange(cursor_.awaits_sync, true)) return;
+  auto synced = guarded(alive_, [this] {
+    ask_answer();
+    cursor_.awaits_sync = false;
+    settle_published();
+  });
+  source_.when_written(batch_->stream, batch_->last, guarded(alive_, [this, then = std::move(synced)]() mutable {
+                         committer->after_sharers(std::move(then));
+                       }));
+}
+
 void MqttTarget::batch_published() {
   if (sink_.remembers()) {
     const std::optional<Progress> earlier = cursor_.unsettled;
     PH_ASSERT(!earlier || earlier->stream == batch_->stream, "pump() settles a stream before it begins another");
     cursor_.unsettled = {batch_->stream, batch_->last, batch_->events + (earlier ? earlier->events : 0)};
-    if (!committer || !source_.syncs_before_release())
+    if (follows_shared_sync())
+      follow_sync();
+    else
       settle_published();
-    else if (!earlier)
-      source_.when_written(batch_->stream, batch_->last, guarded(alive_, [this] {
-                             committer->after_sharers(guarded(alive_, [this] { settle_published(); }));
-                           }));
   } else {
     source_.advanced(batch_->stream, batch_->last, batch_->events, 0);
     source_.far_advanced(batch_->stream, batch_->last);

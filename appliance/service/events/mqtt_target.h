@@ -11,7 +11,6 @@
 // stop the route.
 #pragma once
 
-#include <algorithm>
 #include <functional>
 #include <memory>
 #include <optional>
@@ -28,6 +27,7 @@
 #include "port/message_sink.h"
 #include "port/peers.h"
 #include "port/retained_state.h"
+#include "service/events/lazy_answer.h"
 #include "service/events/message_age.h"
 #include "service/events/output.h"
 #include "service/events/published_mark.h"
@@ -62,8 +62,8 @@ class MqttTarget final : public Output {
   ~MqttTarget() override;
   void start() override;
   /// Takes no more events. Those that it has are published until stop(): see drained().
-  void finish() override { phase_ = std::max(phase_, Phase::finishing); }
-  bool drained() const override { return !batch_ && !settling(); }
+  void finish() override;
+  bool drained() const override { return !batch_ && !upcoming_ && !settling(); }
   /// Publishes nothing more. Subscribers without a durable session get the messages of an unfinished batch again.
   void stop() override;
   /// Returns true while a cursor is committed.
@@ -155,6 +155,10 @@ class MqttTarget final : public Output {
   void settle(Progress progress, port::Task then);
   void settle_published();
   void publish_slice();
+  bool follows_shared_sync() const;
+  bool has_more();
+  void ask_answer();
+  void follow_sync();
   void answered(const std::vector<size_t>& refused);
   void batch_published();
 
@@ -167,6 +171,7 @@ class MqttTarget final : public Output {
   std::optional<envelope::Here> envelope_;
   const port::Peers* cluster_;  // null: the node is in none
   std::optional<port::Batch> batch_;
+  std::optional<port::Batch> upcoming_;  // taken from the source, and not begun
   /// The progress within batch_.
   struct Reading {
     size_t offset = 0;  // of the next entry in `packed`
@@ -186,7 +191,8 @@ class MqttTarget final : public Output {
     /// Keeps the messages with these ascending indexes.
     void keep_only(std::span<const size_t> indexes);
 
-    Instant aged_at{};  // the time at which the messages had their `age`
+    Instant aged_at{};                                               // the time at which the messages had their `age`
+    std::shared_ptr<LazyAnswer<port::MessageSink::Refused>> answer;  // null once it is asked for
 
    private:
     std::vector<port::Message> all_;
@@ -197,13 +203,18 @@ class MqttTarget final : public Output {
     event::Block block;
     std::string topic;
   };
-  std::vector<PassedOn> passing_;  // for the node's routes, before the slice is published
-  size_t outstanding_ = 0;
+  /// The messages for the node's routes, before the slice is published.
+  struct Passing {
+    std::vector<PassedOn> waiting;
+    size_t outstanding = 0;
+  };
+  Passing passing_;
   /// The commits of the source's cursor.
   struct Cursor {
     StreamId begun;       // the stream whose first position here is on disk, so that it has the same name after a crash
     size_t settling = 0;  // commits in progress
     std::optional<Progress> unsettled;  // of published batches whose commit has not begun
+    bool awaits_sync = false;           // in follow_sync()
   };
   Cursor cursor_;
   std::unique_ptr<port::Timer> retry_;

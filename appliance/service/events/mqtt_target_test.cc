@@ -7,7 +7,9 @@
 
 #include "base/coding.h"
 #include "base/log.h"
+#include "store/commit/committer.h"
 #include "support/manual_loop.h"
+#include "support/memory_store.h"
 
 namespace ph::relay {
 namespace {
@@ -52,6 +54,14 @@ class BatchSource final : public port::EventSource {
     delivered += events;
   }
   port::WriteBatch advance_entries(StreamId, uint64_t, uint64_t) override { return {}; }
+  bool syncs_before_release() const override { return true; }
+  void when_written(StreamId, uint64_t end, port::Task task) override {
+    end <= written_ ? task() : unwritten_.push_back(std::move(task));
+  }
+  void write() {
+    written_ = position_;
+    for (port::Task& task : std::exchange(unwritten_, {})) task();
+  }
   void far_advanced(StreamId, uint64_t to) override { far = to; }
   void rejected(StreamId, uint64_t first, uint64_t last, Slice, const std::string& reason) override {
     rejects.push_back(std::to_string(first) + "-" + std::to_string(last) + " " + reason);
@@ -70,6 +80,8 @@ class BatchSource final : public port::EventSource {
   std::string name_ = "r";
   std::deque<port::Batch> batches_;
   uint64_t position_ = 0;
+  uint64_t written_ = 0;
+  std::vector<port::Task> unwritten_;
   port::Task ready_;
 };
 
@@ -82,7 +94,10 @@ class HeldSink final : public port::MessageSink {
   void publish(port::Message message, std::move_only_function<void(Result<>)> done) override {
     asked.push_back({std::move(message), std::move(done)});
   }
+  bool remembers() const override { return has_sessions; }
+  void settle(StreamId, uint64_t, port::WriteBatch, port::Task done, bool) override { done(); }
   std::deque<Asked> asked;
+  bool has_sessions = false;
 };
 
 class MqttTargetTest : public testing::Test {
@@ -251,6 +266,61 @@ TEST_F(MqttTargetTest, a_message_inherits_nothing_from_the_one_whose_memory_it_r
   EXPECT_EQ(plain.properties + plain.ungranted_sender, "");
   EXPECT_EQ(plain.expiry_seconds_plus_one + plain.gateway + plain.path, 0U);
   EXPECT_FALSE(plain.retain || plain.stamp || plain.provenance || plain.from_link || plain.keeps_command);
+}
+
+/// The source returns its events before their write, and one cursor follows that write.
+class MqttTargetOfTail : public MqttTargetTest {
+ protected:
+  MqttTargetOfTail() {
+    sink.has_sessions = true;
+    target.committer = &committer;
+  }
+  void add() {
+    source.add({message("t", std::to_string(added))});
+    expected.push_back("out/t " + std::to_string(added++));
+  }
+
+  test::ManualDisk disk{loop};
+  test::MemoryStore store;
+  commit::Committer committer{loop, disk, store, nullptr, nullptr};
+  uint64_t added = 0;
+  std::vector<std::string> expected;
+};
+
+TEST_F(MqttTargetOfTail, an_answer_wakes_the_loop_only_if_a_message_waits_for_it) {
+  add();
+  loop.run_posted();
+  ASSERT_EQ(sink.asked.size(), 1U);
+  std::exchange(sink.asked, {}).front().done({});
+  EXPECT_EQ(loop.run_posted(), 0U);
+  add();
+  loop.run_posted();
+  add();
+  loop.run_posted();
+  ASSERT_EQ(sink.asked.size(), 1U) << "the third message waits for the answer to the second";
+  answer(1);
+  answer(1);
+  EXPECT_THAT(published, ElementsAre("out/t 1", "out/t 2"));
+  source.write();
+  EXPECT_EQ(source.far, 3U);
+}
+
+TEST_F(MqttTargetOfTail, no_order_of_messages_answers_and_writes_stalls_it) {
+  for (int step = 0; step < 5000; ++step) {
+    const uint64_t choice = loop.random().below(4);
+    if (choice == 0) add();
+    if (choice == 1) source.write();
+    if (choice > 1 && !sink.asked.empty()) answer(1);
+    loop.run_posted();
+    ASSERT_LE(source.far, published.size()) << "step " << step;
+    ASSERT_TRUE(published.size() == added || !sink.asked.empty()) << "step " << step;
+  }
+  while (!sink.asked.empty()) answer(1);
+  source.write();
+  loop.run_posted();
+  EXPECT_EQ(published, expected);
+  EXPECT_EQ(source.far, added);
+  EXPECT_TRUE(target.drained());
 }
 
 }  // namespace

@@ -299,7 +299,10 @@ void CommandQueue::publish() {
     refused.empty() ? pump() : retry_->start(kCommandRetry, [this] { pump(); });
   };
   publishing_ = true;
-  parts_.broker.publish_all(messages, guarded(alive_, std::move(answered)));
+  parts_.broker.publish_all(messages, [&loop = parts_.loop, then = guarded(alive_, std::move(answered))](
+                                          std::vector<size_t> refused) mutable {
+    loop.post([last = std::move(then), list = std::move(refused)]() mutable { last(list); });
+  });
 }
 
 /// Removes the first commands from the queue and from the store.
