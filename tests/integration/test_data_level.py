@@ -28,10 +28,12 @@ def test_a_new_directory_has_the_current_level_and_a_plain_leveldb_cannot_change
 
 
 def test_a_directory_of_a_later_release_stays_unchanged(net):
-    node = net.receiver().start()
+    node = as_upgraded(net.receiver()).start()
+    finalize(node)
     node.stop()
-    marker = node.data / "store/CURRENT"
-    marker.write_text(marker.read_text().replace(CURRENT, "99.0.0"))
+    for marker in (node.data / "store/CURRENT", node.data / "found-configuration"):
+        assert CURRENT in marker.read_text()
+        marker.write_text(marker.read_text().replace(CURRENT, "99.0.0"))
     before = snapshot(node.data)
     done = node.command("run", "--config", node.config_path)
     assert done.returncode == 1 and "install posthouse 99.0.0 or later" in done.stderr

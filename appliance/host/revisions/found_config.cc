@@ -34,8 +34,24 @@ std::string found_record(const std::string& data_dir) {
   return read_file(data_dir + kFoundConfigName, kFoundConfigMax).value_or("");
 }
 
-Result<> write_found_record(const std::string& data_dir, const std::vector<std::string>& lines) {
-  return replace_file(data_dir + kFoundConfigName, join_texts(lines, "\n") + "\n", {0600, ::geteuid(), ::getegid()});
+struct FoundRecord {
+  std::string manifest = "none";
+  std::vector<std::string> digests{};
+  std::string mark{};
+};
+
+FoundRecord read_found_record(const std::string& data_dir) {
+  FoundRecord out;
+  std::istringstream lines(found_record(data_dir));
+  lines >> out.manifest;
+  for (std::string line; lines >> line;) (line.contains('@') ? out.mark : out.digests.emplace_back()) = line;
+  return out;
+}
+
+Result<> write_found_record(const std::string& data_dir, const FoundRecord& record) {
+  std::string text = record.manifest + "\n" + join_texts(record.digests, "\n") + "\n";
+  if (!record.mark.empty()) text += record.mark + "\n";
+  return replace_file(data_dir + kFoundConfigName, text, {0600, ::geteuid(), ::getegid()});
 }
 
 /// The data of a later release counts too, because this one must leave it unchanged.
@@ -43,7 +59,7 @@ bool is_finalized(const std::string& data_dir) {
   return io::read_data_level(io::store_directory(data_dir)).value_or(kCurrentLevel) == kCurrentLevel;
 }
 
-/// Returns the first line of the record for this program; an empty string if there is no store.
+/// Returns an empty string if there is no store.
 std::string newest_manifest(const std::string& data_dir) {
   std::string out;
   std::error_code failed;
@@ -51,7 +67,11 @@ std::string newest_manifest(const std::string& data_dir) {
        it.increment(failed))
     if (std::string name = it->path().filename(); name.starts_with("MANIFEST-"))
       if (std::pair(name.size(), name) > std::pair(out.size(), out)) out = std::move(name);
-  return out.empty() ? out : out + "@" + std::string(level_name(kCurrentLevel));
+  return out;
+}
+
+std::string mark_of(const std::string& manifest) {
+  return manifest + "@" + std::string(level_name(kCurrentLevel));
 }
 
 }  // namespace
@@ -68,12 +88,10 @@ Result<> add_found_config(const std::string& data_dir, const std::string& text) 
   const auto add = [&]() -> Result<std::string> {
     if (is_found_config(data_dir, text)) return "";
     // The manifest and the files of the upgrade stay, and the file of an earlier restore makes room.
-    std::vector<std::string> lines = {"none"};
-    std::istringstream record(found_record(data_dir));
-    record >> lines.front();
-    for (std::string digest; lines.size() <= kUpgradeFilesMax && record >> digest;) lines.push_back(digest);
-    lines.push_back(digest_of_config(text));
-    PH_TRY(write_found_record(data_dir, lines));
+    FoundRecord record = read_found_record(data_dir);
+    record.digests.resize(std::min(record.digests.size(), kUpgradeFilesMax));
+    record.digests.push_back(digest_of_config(text));
+    PH_TRY(write_found_record(data_dir, record));
     return "";
   };
   PH_TRY(run_as_node(data_dir, kFoundConfigMax, add));
@@ -82,11 +100,11 @@ Result<> add_found_config(const std::string& data_dir, const std::string& text) 
 
 FoundConfig::FoundConfig(std::string data_dir, const std::string& path, const std::string& text)
     : data_dir_(std::move(data_dir)) {
-  std::istringstream record(found_record(data_dir_));
-  record >> saved_manifest_;
-  for (std::string digest; record >> digest;) digests_.push_back(digest);
+  FoundRecord record = read_found_record(data_dir_);
+  digests_ = std::move(record.digests);
+  saved_mark_ = std::move(record.mark);
   const std::string manifest = newest_manifest(data_dir_);
-  if (manifest.empty() || manifest == saved_manifest_ || is_finalized(data_dir_)) return;
+  if (manifest.empty() || mark_of(manifest) == saved_mark_ || is_finalized(data_dir_)) return;
   digests_ = {digest_of_config(text)};
   // If a change waits for its confirmation during the upgrade, the file before it may still return.
   const RevisionLog log = RevisionLog::read(revisions_of(path));
@@ -103,10 +121,11 @@ bool FoundConfig::has(const std::string& text) const {
 }
 
 void FoundConfig::save() {
-  std::string manifest = newest_manifest(data_dir_);
-  if (digests_.empty() || manifest.empty() || manifest == saved_manifest_) return;
-  if (const auto saved = write_found_record(data_dir_, {manifest, join_texts(digests_, "\n")}))
-    saved_manifest_ = std::move(manifest);
+  const std::string manifest = newest_manifest(data_dir_);
+  if (digests_.empty() || manifest.empty() || mark_of(manifest) == saved_mark_) return;
+  if (!io::read_data_level(io::store_directory(data_dir_))) return;  // the data of a later release stays unchanged
+  if (const auto saved = write_found_record(data_dir_, {manifest, digests_, mark_of(manifest)}))
+    saved_mark_ = mark_of(manifest);
   else
     log_warn("found_configuration_not_recorded", {{"error", saved.error().to_string()}});
 }

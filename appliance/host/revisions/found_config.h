@@ -3,10 +3,11 @@
 //
 // The record is the text file found-configuration in the data directory:
 //
-//   line 1   name of the store's manifest when a release last used the store, then "@" and that release
-//   others   SHA-256 of settings::node_part() of each file that was found, in hexadecimal
+//   line 1     name of the store's manifest when a release last used the store
+//   others     SHA-256 of settings::node_part() of each file that was found, in hexadecimal
+//   last line  the mark: a manifest's name, "@", and the release that has used it. Release 0.5.0 takes it for a digest
 //
-// A start is an upgrade if the data is not finalized, and the record is missing or names another manifest or release.
+// A start is an upgrade if the data is not finalized, and the mark is missing or names another manifest or release.
 // LevelDB begins a new manifest whenever it is opened. So if a node is rolled back, gets another file, and is upgraded
 // again, the record shows that another program has run, whether or not that program has written it.
 #pragma once
@@ -43,7 +44,7 @@ class FoundConfig {
  private:
   std::string data_dir_;
   std::vector<std::string> digests_;  // empty: the node was never upgraded
-  std::string saved_manifest_;
+  std::string saved_mark_;
 };
 
 }  // namespace ph::host
