@@ -5,6 +5,7 @@
 // Bound: two topics for each link and each row of the registry, and kPublishedAtOnce messages in a tick.
 #pragma once
 
+#include <functional>
 #include <map>
 #include <memory>
 #include <set>
@@ -16,6 +17,7 @@
 #include "port/loop.h"
 #include "port/message_sink.h"
 #include "port/peers.h"
+#include "port/retained_state.h"
 #include "service/events/remote_wills.h"
 #include "service/link/member_senders.h"
 #include "service/link/state_announcements.h"
