@@ -6,6 +6,7 @@
 
 #include "base/log.h"
 #include "sim/deployment_excuses.h"
+#include "sim/durable_copies.h"
 
 namespace ph::sim {
 
@@ -77,7 +78,7 @@ std::string bytes_below(test::MemoryFiles& files, std::string_view prefix) {
 
 std::string stored_bytes(Node& node) {
   std::string out = bytes_below(node.files(), "/");
-  for (const ByteView copy : node.store().durable_values(port::kTransientKeys)) out += copy;
+  for (const DurableCopy& copy : durable_copies(node.store())) out += copy.bytes;
   return out;
 }
 

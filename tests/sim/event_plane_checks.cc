@@ -2,6 +2,7 @@
 #include <algorithm>
 
 #include "node/alarm_rules.h"
+#include "sim/durable_copies.h"
 #include "sim/event_plane.h"
 
 namespace ph::sim {
@@ -48,10 +49,9 @@ void EventPlane::check_acknowledged() {
   for (const auto& [name, node] : nodes_) {
     const bool edge = name.starts_with("e"), receiver = name.starts_with("d");
     auto durable = node->files().durable_files();
-    for (const ByteView copy : node->store().durable_values(port::kTransientKeys)) {  // write_copies.h
-      const std::string path(Reader(copy.substr(1)).sized());
-      durable.emplace_back(path.starts_with('/') ? path : "/data/" + path, copy);
-    }
+    const std::vector<DurableCopy> copies = durable_copies(node->store());
+    for (const auto& [path, bytes] : copies)
+      durable.emplace_back(path.starts_with('/') ? path : "/data/" + path, bytes);
     for (const auto& [path, bytes] : durable) {
       if (shape_.far && !receiver && !(edge && path.starts_with("/data/spool/"))) continue;
       if (edge && path.starts_with("/in/")) continue;
