@@ -177,7 +177,7 @@ def test_the_cpu_time_of_an_entry_includes_its_orphans(tree):
     assert name == "a" and float(cpu) >= 0.5
 
 
-@pytest.mark.parametrize("sanitizer, expected", [("", [8, 60, 100, 30]), ("address", [100] * 4)])
+@pytest.mark.parametrize("sanitizer, expected", [("", [8, 80, 100, 40]), ("address", [100] * 4)])
 def test_the_slots_of_an_entry_follow_from_its_share_of_a_core(tree, sanitizer, expected):
     tree.write("tests/times.txt", "waits 200.0 0.9\nhalf 10.0 5.0\ntwo_cores 0.5 1.0\n")
     tree.lines.append(f'set(PH_SANITIZE "{sanitizer}")')

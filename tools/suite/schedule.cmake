@@ -1,9 +1,9 @@
 # Schedules the entries of ctest by their recorded times. `tools/dev test` offers 100 slots for each core, and an entry takes
 # its measured share of a core. So many entries that only wait run side by side, and the cores are not overloaded.
 set(PH_SLOTS_PER_CORE 100)
-# The share is an average. Entries reserve a fifth more, for their bursts. This also corrects times that were recorded on
-# an overloaded machine, where the shares are too small: each further recording lowers the load.
-set(PH_SLOTS_PER_BUSY_CORE 120)
+# The share is an average, and is recorded beside other entries, which makes it too small. So entries reserve more. With
+# only a fifth more, six processes wait for each core, and their delays decide the races of tests.
+set(PH_SLOTS_PER_BUSY_CORE 160)
 # At most 12 entries for each core, because each one needs memory and ports (tests/harness/node.py).
 set(PH_SLOTS_MIN 8)
 
