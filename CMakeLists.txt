@@ -41,6 +41,8 @@ endif()
 find_program(MOLD mold)
 if(MOLD AND NOT PH_FUZZ)
   add_link_options(-fuse-ld=mold)
+  # GCC 16 adds libatomic by a linker script that the mold of Debian 13 cannot read. No code here needs that library.
+  add_link_options($<$<AND:$<CXX_COMPILER_ID:GNU>,$<VERSION_GREATER_EQUAL:$<CXX_COMPILER_VERSION>,16>>:-fno-link-libatomic>)
 endif()
 
 add_compile_options(-Wall -Wextra -Wpedantic -Werror -Wshadow -Wnon-virtual-dtor -Woverloaded-virtual -Wcast-align
